@@ -20,7 +20,7 @@ func fuzzDNS(_ bytes: [UInt8]) {
             case .reply(let reply):
                 precondition(reply.count <= 512, "a unicast reply fits a plain DNS datagram")
                 precondition(reply.prefix(2) == bytes.prefix(2), "a reply has its query's ID")
-            case .tell(let response, _):
+            case .multicast(let response, _):
                 precondition(DNSQuery(decoding: response) == nil, "a response is never answered")
             }
         }

@@ -20,13 +20,13 @@ struct EngineScript {
     private var now = Instant(nanoseconds: 0)
     private var links: [LinkID] = []
     private var linkCount: UInt64 = 0
-    private var asked: [Effect] = []
+    private var storeRequests: [Effect] = []
     /// Whether a request to leave the mesh awaits its response.
     private var isLeaving = false
 
     init(_ bytes: [UInt8]) {
         script = bytes[...]
-        let own = Self.people[0]
+        let own = Self.members[0]
         let membership = Membership(
             .init(key: own.key, mesh: .zero, site: "s", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: now)
@@ -37,12 +37,12 @@ struct EngineScript {
 
     mutating func run() {
         while let op = script.popFirst() {
-            happen(op)
+            perform(op)
             if let broken = engine.brokenLimit { preconditionFailure("broken: \(broken)") }
         }
         for _ in 0..<20 { tick(seconds: 3) }
         precondition(!isLeaving, "the request to leave got no response")
-        _ = (engine.peers, engine.addresses, engine.doubles, engine.membership.members)
+        _ = (engine.peers, engine.addresses, engine.reusedTickets, engine.membership.members)
     }
 
     private mutating func byte() -> UInt8 { script.popFirst() ?? 0 }
@@ -51,15 +51,15 @@ struct EngineScript {
         return [UInt64(byte), UInt64(byte) << 32, .max - UInt64(byte), 1 << 62][Int(byte & 3)]
     }
 
-    private mutating func give(_ input: Input) {
+    private mutating func step(_ input: Input) {
         for effect in engine.step(input, at: now) {
             switch effect {
             case .close(let id, _):
                 links.removeAll { $0 == id }
-                give(.linkDown(id, reason: .transport("closed")))
+                step(.linkDown(id, reason: .transport("closed")))
             case .ingest, .store(.compare), .store(.readStream), .store(.saveCertificate),
                 .store(.findCertificates), .store(.verifyRevocation):
-                asked.append(effect)
+                storeRequests.append(effect)
             case .handedOver:
                 precondition(isLeaving, "a handover finished without a request")
                 isLeaving = false
@@ -70,60 +70,60 @@ struct EngineScript {
 
     private mutating func tick(seconds: Int) {
         now = now.advanced(by: .milliseconds(200 + 1000 * seconds))
-        give(.tick(wall: 1_700_000_000_000 &+ UInt64(now.nanoseconds / 1_000_000)))
+        step(.tick(wall: 1_700_000_000_000 &+ UInt64(now.nanoseconds / 1_000_000)))
     }
 
-    private mutating func happen(_ op: UInt8) {
+    private mutating func perform(_ op: UInt8) {
         switch op % 16 {
         case 0: tick(seconds: Int(byte() % 32))
         case 1: link()
         case 2:
             guard let id = anyLink() else { return }
             links.removeAll { $0 == id }
-            give(.linkDown(id, reason: .transport("gone")))
-        case 3...5: answer()
-        case 6: own()
+            step(.linkDown(id, reason: .transport("gone")))
+        case 3...5: completeStoreRequest()
+        case 6: commitLocally()
         case 7:
             switch byte() % 8 {
-            case 0: give(.syncNow)
-            case 1: give(.networkChanged)
+            case 0: step(.syncNow)
+            case 1: step(.networkChanged)
             case 2:
                 let isForced = byte() & 1 == 1
                 if isLeaving { return }
                 isLeaving = true
-                give(.handOver(scopes: [Self.scope], isForced: isForced))
+                step(.handOver(scopes: [Self.scope], isForced: isForced))
             case 3:
-                give(
+                step(
                     .beaconReceived(
-                        person().certificate.node, Incarnation(number()), address: Self.seed))
-            case 4: give(.dialFailed(address: Self.seed, DialFailure(.unreachable, "")))
-            case 5: give(.known(Self.people.dropFirst().map { KnownNode($0.certificate) }))
-            case 6: if !isLeaving { give(.stay) }
-            default: give(.keepsLosers(of: [person().certificate.node]))
+                        member().certificate.node, Incarnation(number()), address: Self.seed))
+            case 4: step(.dialFailed(address: Self.seed, DialFailure(.unreachable, "")))
+            case 5: step(.known(Self.members.dropFirst().map { KnownNode($0.certificate) }))
+            case 6: if !isLeaving { step(.stay) }
+            default: step(.hasLosingCommits(of: [member().certificate.node]))
             }
-        default: say()
+        default: receiveMessage()
         }
     }
 
     private mutating func anyLink() -> LinkID? {
-        let place = Int(byte())
-        return links.isEmpty ? nil : links[place % links.count]
+        let index = Int(byte())
+        return links.isEmpty ? nil : links[index % links.count]
     }
 
-    private mutating func person() -> Person {
-        Self.people[1 + Int(byte()) % (Self.people.count - 1)]
+    private mutating func member() -> Member {
+        Self.members[1 + Int(byte()) % (Self.members.count - 1)]
     }
 
     private mutating func link() {
         linkCount += 1
-        let (id, person) = (LinkID(linkCount), person())
+        let (id, member) = (LinkID(linkCount), member())
         let flags = byte()
         links.append(id)
-        give(
+        step(
             .linkUp(
                 id,
                 LinkMachine.Peer(
-                    certificate: person.certificate, version: "1", salt: Salt([1]),
+                    certificate: member.certificate, version: "1", salt: Salt([1]),
                     epoch: UInt32(flags >> 4)),
                 LinkOrigin(
                     remote: "h:1", dialled: flags & 1 == 1 ? Self.seed : nil,
@@ -131,9 +131,9 @@ struct EngineScript {
                     datagramKey: .zero)))
     }
 
-    private mutating func say() {
+    private mutating func receiveMessage() {
         guard let id = anyLink() else { return }
-        give(.message(id, message().encoded))
+        step(.message(id, message().encoded))
     }
 
     private mutating func message() -> LinkMessage {
@@ -147,10 +147,10 @@ struct EngineScript {
         case 6: return .syncPlease
         case 7, 8: return .commits(commits().encoded)
         case 9: return .credit(UInt32(truncatingIfNeeded: number()))
-        case 10: return .certificate(person().certificate.encoded)
-        case 11: return .wantCertificate(person().certificate.node)
+        case 10: return .certificate(member().certificate.encoded)
+        case 11: return .wantCertificate(member().certificate.node)
         case 12: return .datagramKey(.zero)
-        case 13: return .rumours(rumours())
+        case 13: return .rumours(gossip())
         case 14: return .clock(number())
         case 15: return .have(log(), through: number())
         case 16: return byte() & 1 == 0 ? .prune : .graft
@@ -163,29 +163,30 @@ struct EngineScript {
     private mutating func log() -> LogName {
         LogName(
             scope: Self.scope,
-            author: Author(node: person().certificate.node, life: Life(UInt64(byte() % 4))))
+            author: Author(
+                node: member().certificate.node, generation: WriterGeneration(UInt64(byte() % 4))))
     }
 
     /// One of the first three messages of a real anti-entropy round, or arbitrary bytes.
     private mutating func turn() -> [UInt8] {
-        let (mine, theirs) = (StandingIndex(number()), StandingIndex(number()))
+        let (mine, theirs) = (FixedIndex(number()), FixedIndex(number()))
         let kind = byte() & 3
         if kind == 3 { return [UInt8](script.prefix(64)) }
-        var one = SyncSession(role: .initiator, salt: Salt([1])) { _ in true }
-        var other = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
-        guard let first = try? one.begin(mine) else { return [] }
+        var initiator = SyncSession(role: .initiator, salt: Salt([1])) { _ in true }
+        var responder = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
+        guard let first = try? initiator.begin(mine) else { return [] }
         if kind == 0 { return first.encoded }
-        guard let second = try? other.answer(first, theirs).reply else { return [] }
+        guard let second = try? responder.receive(first, theirs).reply else { return [] }
         if kind == 1 { return second.encoded }
-        return (try? one.answer(second, mine).reply.encoded) ?? []
+        return (try? initiator.receive(second, mine).reply.encoded) ?? []
     }
 
-    private mutating func rumours() -> [UInt8] {
-        let (node, accuser) = (person().certificate.node.short, person().certificate.node.short)
+    private mutating func gossip() -> [UInt8] {
+        let (node, accuser) = (member().certificate.node.short, member().certificate.node.short)
         let version = Presence.Version(incarnation: number(), counter: number())
-        let speaker = person()
+        let sender = member()
         let presence = Presence(
-            key: speaker.key, mesh: .zero, version: version,
+            key: sender.key, mesh: .zero, version: version,
             status: byte() & 1 == 0 ? .alive : .left, wan: .linked, priority: byte(), port: 7374)
         let all: [Rumour] = [
             .presence(presence, address: Address("10.0.0.1:7374")),
@@ -193,8 +194,9 @@ struct EngineScript {
             .away(node, version, by: accuser),
             .vouch(
                 Vouch(
-                    key: speaker.key, mesh: .zero, version: version,
-                    subject: person().certificate.node, [.gone, .there, .silent][Int(byte() % 3)])),
+                    key: sender.key, mesh: .zero, version: version,
+                    subject: member().certificate.node,
+                    [.unreachable, .reachable, .silent][Int(byte() % 3)])),
         ]
         var writer = WireWriter()
         Rumour.encode([all[Int(byte() % 4)]], to: &writer)
@@ -212,17 +214,18 @@ struct EngineScript {
             signing: [record.encoded], ids: [Record.id(of: record.encoded, in: .zero)],
             scope: log.scope, author: log.author, first: first,
             previous: first == 1 ? .zero : Blake2b.hash([1]), policy: .builtIn,
-            key: Self.people[1].key, mesh: .zero)
+            key: Self.members[1].key, mesh: .zero)
         return CommitsMessage(
             scope: log.scope, author: log.author, after: byte() & 1 == 0 ? first - 1 : first,
             through: first, commits: [commit])
     }
 
     /// Reports a durable local commit to the engine.
-    private mutating func own() {
+    private mutating func commitLocally() {
         let message = commits()
-        let author = Author(node: Self.people[0].certificate.node, life: message.author.life)
-        give(
+        let author = Author(
+            node: Self.members[0].certificate.node, generation: message.author.generation)
+        step(
             .committed([
                 CommitsMessage(
                     scope: message.scope, author: author, after: message.after,
@@ -232,45 +235,45 @@ struct EngineScript {
 
     // MARK: The store
 
-    private mutating func answer() {
-        guard !asked.isEmpty else { return }
+    private mutating func completeStoreRequest() {
+        guard !storeRequests.isEmpty else { return }
         // Requests complete in order, as on the real store's queue.
-        switch asked.removeFirst() {
+        switch storeRequests.removeFirst() {
         case .store(.compare(let id, let session, let turn)): compare(id, session, turn)
-        case .ingest(let id, let ticket): give(.ingested(id, ticket, outcome(of: ticket.message)))
+        case .ingest(let id, let ticket): step(.ingested(id, ticket, outcome(of: ticket.message)))
         case .store(.readStream(let id, let request)):
-            give(.chunk(id, [commits()], rest: byte() & 1 == 1 ? request : nil))
+            step(.chunk(id, [commits()], rest: byte() & 1 == 1 ? request : nil))
         case .store(.saveCertificate(let id, let bytes)):
-            give(.certificate(id, try? Certificate(decoding: bytes, root: Self.root)))
+            step(.certificate(id, try? Certificate(decoding: bytes, root: Self.root)))
         case .store(.findCertificates(let id, let node)):
-            give(
+            step(
                 .certificatesFound(
                     id,
-                    Self.people.map(\.certificate).filter { $0.node == node }.map(\.encoded)))
+                    Self.members.map(\.certificate).filter { $0.node == node }.map(\.encoded)))
         case .store(.verifyRevocation(let id, _)):
-            give(.revocationVerified(id, isValid: byte() & 1 == 1))
+            step(.revocationVerified(id, isValid: byte() & 1 == 1))
         default: break
         }
     }
 
     private mutating func compare(_ id: LinkID, _ session: SyncSession, _ turn: SyncTurn?) {
         var session = session
-        let result: ComparisonResult
+        let result: SyncTurnResult
         do {
             if let turn {
-                var outcome = try session.answer(turn, StandingIndex(5000))
-                if byte() & 7 == 0 { outcome.isInStep = true }
+                var outcome = try session.receive(turn, FixedIndex(5000))
+                if byte() & 7 == 0 { outcome.isInSync = true }
                 outcome.windows = 1 + Int(byte() & 3)
                 result = .outcome(outcome)
             } else {
                 var outcome = SyncSession.Outcome()
-                outcome.reply = try session.begin(StandingIndex(5000))
+                outcome.reply = try session.begin(FixedIndex(5000))
                 result = .outcome(outcome)
             }
-        } catch let refusal as SyncRefusal {
+        } catch let refusal as SyncViolation {
             result = .refused(refusal)
         } catch { result = .failed }
-        give(.compared(id, session, byte() & 15 == 0 ? .failed : result))
+        step(.compared(id, session, byte() & 15 == 0 ? .failed : result))
     }
 
     private mutating func outcome(of message: CommitsMessage) -> IngestOutcome {
@@ -283,7 +286,7 @@ struct EngineScript {
         outcome.hasGap = flags & 4 == 4
         outcome.isDuplicate = flags & 8 == 8
         outcome.isFork = flags & 16 == 16
-        if flags & 32 == 32 { outcome.waits = .place(log(), sequence: 9) }
+        if flags & 32 == 32 { outcome.waitsFor = .record(log(), sequence: 9) }
         if flags & 64 == 64 { outcome.losingCommits = [message] }
         if flags & 128 == 128 {
             outcome.refusal =
@@ -297,7 +300,7 @@ struct EngineScript {
 
     // MARK: Fixtures
 
-    struct Person {
+    struct Member {
         let key: SigningKey
         let certificate: Certificate
     }
@@ -316,34 +319,34 @@ struct EngineScript {
         name: "fuzz", created: 0, threshold: 1, roots: [master], enrol: [master.publicKey.id],
         revoke: [master.publicKey.id])
     /// This node, two neighbours with the same name, a node of another site and a central one.
-    static let people: [Person] = [
+    static let members: [Member] = [
         ("s", "own"), ("s", "till"), ("s", "till"), ("t", "far"), ("hq", "centre"),
-    ].enumerated().map { place, name in
-        let key = SigningKey(seed: Blake2b.hash([UInt8(20 + place)]).bytes)
+    ].enumerated().map { index, name in
+        let key = SigningKey(seed: Blake2b.hash([UInt8(20 + index)]).bytes)
         let isCentral = name.0 == "hq"
         let ticket = Ticket(
-            key: master.publicKey.id, serial: [UInt8](repeating: UInt8(place), count: 16),
+            key: master.publicKey.id, serial: [UInt8](repeating: UInt8(index), count: 16),
             site: name.0, node: name.1, isCentral: isCentral, groups: [],
             grants: isCentral ? Grant.central : Grant.edge(site: name.0, groups: []))
         let file = TicketFile(
             root: root, enrol: master,
             secrets: MeshSecrets(MeshSecret(epoch: 1, value: Blake2b.hash([4]).bytes)),
             ticketSeed: master.seed, ticket: ticket, seeds: [])
-        let link = AgreementKey(secret: Blake2b.hash([UInt8(40 + place)]).bytes)
-        return Person(key: key, certificate: file.certificate(node: key, linkKey: link.publicKey))
+        let link = AgreementKey(secret: Blake2b.hash([UInt8(40 + index)]).bytes)
+        return Member(key: key, certificate: file.certificate(node: key, linkKey: link.publicKey))
     }
     private static let revocation = Revocation(
-        of: people[3].certificate.node, created: 1, reason: "", cuts: [], key: master,
+        of: members[3].certificate.node, created: 1, reason: "", cutoffs: [], key: master,
         mesh: root.meshID
     ).encoded
 }
 
 /// An index with one log that never changes.
-struct StandingIndex: RecordIndex {
+struct FixedIndex: RecordIndex {
     private static let scope = Scope(namespace: "a", audience: .all)
     private let frontier: UInt64
     private var author: Author {
-        Author(node: EngineScript.people[1].certificate.node, life: Life(1))
+        Author(node: EngineScript.members[1].certificate.node, generation: WriterGeneration(1))
     }
 
     init(_ frontier: UInt64) { self.frontier = max(1, frontier >> 2) }

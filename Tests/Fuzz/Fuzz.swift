@@ -21,47 +21,52 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "beacon": { _ = try? Beacon(decoding: $0, mesh: .zero, key: { _ in .zero }) },
     "dns": { fuzzDNS($0) },
     "root": { bytes in
-        if let root = try? RootDocument(decoding: bytes) { check(root.encoded, bytes) }
+        if let root = try? RootDocument(decoding: bytes) { checkRoundTrip(root.encoded, bytes) }
     },
     "root-carried": { bytes in
-        if let root = try? RootDocument(carried: bytes) { check(root.carried, bytes) }
+        if let root = try? RootDocument(bundle: bytes) { checkRoundTrip(root.bundle, bytes) }
     },
     "honours": { bytes in
-        if let honours = try? Honours(decoding: bytes) { check(honours.encoded, bytes) }
+        if let allowlist = try? Allowlist(decoding: bytes) {
+            checkRoundTrip(allowlist.encoded, bytes)
+        }
     },
-    "secret": { _ = try? SecretDocument(decoding: $0, root: Fixed.root) },
+    "secret": { _ = try? SecretDocument(decoding: $0, root: FuzzFixture.root) },
     "fleet-change": { bytes in
-        if let change = try? FleetChange(verified: bytes) { check(change.encoded, bytes) }
-        _ = try? FleetChange(decoding: bytes, root: Fixed.root)
+        if let change = try? FleetChange(verified: bytes) { checkRoundTrip(change.encoded, bytes) }
+        _ = try? FleetChange(decoding: bytes, root: FuzzFixture.root)
     },
     "fleet-receipt": { bytes in
-        if let receipt = try? FleetReceipt(decoding: bytes) { check(receipt.encoded, bytes) }
+        if let receipt = try? FleetReceipt(decoding: bytes) {
+            checkRoundTrip(receipt.encoded, bytes)
+        }
     },
     "query": { fuzzQuery($0) },
     "ticket": { _ = try? TicketFile(text: String(decoding: $0, as: UTF8.self)) },
     "ticket-body": { bytes in
-        if let ticket = try? Ticket(decodingBody: bytes) { check(ticket.body, bytes) }
+        if let ticket = try? Ticket(decodingBody: bytes) { checkRoundTrip(ticket.body, bytes) }
     },
-    "certificate": { _ = try? Certificate(decoding: $0, root: Fixed.root) },
-    "revocation": { _ = try? Revocation(decoding: $0, root: Fixed.root) },
+    "certificate": { _ = try? Certificate(decoding: $0, root: FuzzFixture.root) },
+    "revocation": { _ = try? Revocation(decoding: $0, root: FuzzFixture.root) },
     "link-message": { bytes in
         guard let message = try? LinkMessage(decoding: bytes) else { return }
         if case .unknown = message { return }
-        check(message.encoded, bytes)
+        checkRoundTrip(message.encoded, bytes)
     },
     "link": { bytes in
         var machine = LinkMachine(
-            identity: Fixed.link, isInitiator: false, expecting: nil,
+            identity: FuzzFixture.link, isInitiator: false, expecting: nil,
             ephemeral: AgreementKey(secret: Blake2b.hash([1]).bytes))
         _ = try? machine.receive(bytes)
     },
     "packed": { bytes in
         guard let codec = Zstd() else { return }
-        var packing = Packing(codec)
+        var compression = MessageCompressor(codec)
         let known = [15, 1, 97] + [UInt8](repeating: 7, count: 200)
-        precondition((try? packing.unpack(packing.pack(known))) == known, "read as written")
-        _ = try? packing.unpack([57, 2] + bytes)
-        _ = try? packing.unpack([57] + bytes)
+        precondition(
+            (try? compression.decompress(compression.compress(known))) == known, "read as written")
+        _ = try? compression.decompress([57, 2] + bytes)
+        _ = try? compression.decompress([57] + bytes)
     },
     "multiplexed": { bytes in
         var multiplexer = Multiplexer(salt: Salt([1]), codec: Zstd())
@@ -75,29 +80,35 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "table": { TableFuzz.run($0) },
     "backup": { BackupFuzz.run($0) },
     "record": { bytes in
-        if let record = try? Record(decoding: bytes) { check(record.encoded, bytes) }
+        if let record = try? Record(decoding: bytes) { checkRoundTrip(record.encoded, bytes) }
     },
     "commit-header": { bytes in
-        if let header = try? CommitHeader(decoding: bytes) { check(header.encoded, bytes) }
+        if let header = try? CommitHeader(decoding: bytes) { checkRoundTrip(header.encoded, bytes) }
     },
     "commits": { bytes in
         guard let message = try? CommitsMessage(decoding: bytes) else { return }
-        check(message.encoded, bytes)
+        checkRoundTrip(message.encoded, bytes)
         for commit in message.commits { _ = commit.verifiedIDs(in: .zero) }
     },
     "policy": { bytes in
-        if let policy = try? NamespacePolicy(decoding: bytes) { check(policy.encoded, bytes) }
-        if let list = try? PurgeList(decoding: bytes) { check(list.encoded, bytes) }
-        if let claim = try? PurgeClaim(decoding: bytes) { check(claim.encoded, bytes) }
-        if let copy = try? RecordCopy(decoding: bytes) { check(copy.encoded, bytes) }
-        if let document = try? PolicyDocument(verified: bytes) { check(document.encoded, bytes) }
+        if let policy = try? NamespacePolicy(decoding: bytes) {
+            checkRoundTrip(policy.encoded, bytes)
+        }
+        if let list = try? PurgeList(decoding: bytes) { checkRoundTrip(list.encoded, bytes) }
+        if let claim = try? PurgeClaim(decoding: bytes) { checkRoundTrip(claim.encoded, bytes) }
+        if let copy = try? RecordCopy(decoding: bytes) { checkRoundTrip(copy.encoded, bytes) }
+        if let document = try? PolicyDocument(verified: bytes) {
+            checkRoundTrip(document.encoded, bytes)
+        }
     },
     "erasure": { fuzzErasure($0) },
     "erasure-receipt": { bytes in
-        if let receipt = try? ErasureReceipt(decoding: bytes) { check(receipt.encoded, bytes) }
+        if let receipt = try? ErasureReceipt(decoding: bytes) {
+            checkRoundTrip(receipt.encoded, bytes)
+        }
     },
     "turn": { bytes in
-        if let turn = try? SyncTurn(decoding: bytes) { check(turn.encoded, bytes) }
+        if let turn = try? SyncTurn(decoding: bytes) { checkRoundTrip(turn.encoded, bytes) }
     },
     "probe": { bytes in
         // Decoding skips unknown kinds of gossip, so compare values instead of bytes.
@@ -106,10 +117,12 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     },
     "membership": { bytes in
         let start = Instant(nanoseconds: 0)
-        var members = Fixed.members
+        var members = FuzzFixture.members
         members.receive(bytes, from: "h", now: start)
         guard let message = try? ProbeMessage(decoding: bytes) else { return }
-        for rumour in message.rumours { members.hear(rumour, from: Fixed.author.node, start) }
+        for gossip in message.rumours {
+            members.receiveRumour(gossip, from: FuzzFixture.author.node, start)
+        }
         for second in 1...20 { members.tick(start.advanced(by: .seconds(second))) }
         _ = members.gateway
         _ = members.takeEffects()
@@ -120,17 +133,17 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     },
     "manifest": { bytes in
         if let manifest = try? Manifest(decoding: bytes) {
-            check(manifest.encoded, bytes)
+            checkRoundTrip(manifest.encoded, bytes)
             _ = Layout(manifest).bases(in: Layout(manifest))
         }
     },
     "release": { bytes in
-        if let release = try? Release(decoding: bytes) { check(release.encoded, bytes) }
-        _ = try? SignedRelease(decoding: bytes, root: Fixed.root)
+        if let release = try? Release(decoding: bytes) { checkRoundTrip(release.encoded, bytes) }
+        _ = try? SignedRelease(decoding: bytes, root: FuzzFixture.root)
     },
     "content": { bytes in
         if let message = try? ContentMessage(decoding: bytes) {
-            check(message.encoded, bytes)
+            checkRoundTrip(message.encoded, bytes)
             if case .give(_, .patch(let patch)) = message {
                 _ = patch.apply(to: [UInt8](repeating: 1, count: 999))
             }
@@ -141,35 +154,36 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         let (base, new) = (
             Array(bytes.prefix(bytes.count / 2)), Array(bytes.suffix(bytes.count / 2))
         )
-        check(Patch(from: base, to: new).apply(to: base) ?? [], new)
+        checkRoundTrip(Patch(from: base, to: new).apply(to: base) ?? [], new)
     },
     "session": { bytes in
         var session = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
         guard let turn = try? SyncTurn(decoding: bytes) else { return }
-        _ = try? session.answer(turn, Fixed())
-        _ = try? session.answer(turn, Fixed())
+        _ = try? session.receive(turn, FuzzFixture())
+        _ = try? session.receive(turn, FuzzFixture())
     },
 ]
 
 /// The fuzzer cannot produce signatures, so this also decodes without verifying them.
 private func fuzzErasure(_ bytes: [UInt8]) {
-    _ = try? Erasure(decoding: bytes, root: Fixed.root)
+    _ = try? Erasure(decoding: bytes, root: FuzzFixture.root)
     guard let erasure = try? Erasure(verified: bytes) else { return }
     let signed = try? Erasure(
-        of: erasure.targets, in: erasure.scope, before: erasure.before, places: erasure.places,
-        key: Fixed.key, mesh: .zero)
-    check(signed?.body ?? [], erasure.body)
+        of: erasure.targets, in: erasure.scope, before: erasure.before, cutoffs: erasure.cutoffs,
+        key: FuzzFixture.key, mesh: .zero)
+    checkRoundTrip(signed?.body ?? [], erasure.body)
     _ = ErasureSet([erasure], of: erasure.scope, mesh: .zero).firstStamp(of: erasure.key)
 }
 
-private func check(_ written: [UInt8], _ read: [UInt8]) {
+private func checkRoundTrip(_ written: [UInt8], _ read: [UInt8]) {
     precondition(written == read, "accepted input re-encodes to different bytes")
 }
 
 /// A fixed mesh and record index, for the targets that need them.
-private struct Fixed: RecordIndex {
+private struct FuzzFixture: RecordIndex {
     static let scope = Scope(namespace: "a", audience: .all)
-    static let author = Author(node: NodeID(Blake2b.hash([1]).bytes), life: Life(1))
+    static let author = Author(
+        node: NodeID(Blake2b.hash([1]).bytes), generation: WriterGeneration(1))
     static let key = SigningKey(seed: Blake2b.hash([9]).bytes)
     static let root = RootDocument(
         name: "fuzz", created: 0, threshold: 1, roots: [key], enrol: [key.publicKey.id],
@@ -196,7 +210,7 @@ private struct Fixed: RecordIndex {
         let now = Instant(nanoseconds: 0)
         members.admit(peer, site: "s", isCentral: false, now: now)
         members.admit(NodeID(Blake2b.hash([2]).bytes), site: "t", isCentral: false, now: now)
-        members.keyed(peer, sends: .zero, receives: .zero)
+        members.setKeys(peer, sends: .zero, receives: .zero)
         members.linked(peer, host: "h", now: now)
         return members
     }()

@@ -45,7 +45,7 @@ private func exercise(_ definition: IndexDefinition, _ record: [UInt8]) {
     for one in [definition, definition.baseline] {
         precondition((try? IndexDefinition(decoding: one.encoded)) == one)
     }
-    let values = Extraction(definition).extract(record).fields.map(\.value)
+    let values = FieldExtractor(definition).extract(record).fields.map(\.value)
     let json = "[\(values.map(\.json).joined(separator: ","))]"
     precondition((try? StrictJSON.check(Array(json.utf8))) != nil)
     var csv: [UInt8] = []

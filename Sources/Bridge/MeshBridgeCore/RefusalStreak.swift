@@ -2,7 +2,7 @@
 
 /// Counts consecutively refused events. A long streak suggests that the connector is at fault, for
 /// example through a wrong secret, rather than the events.
-package struct RefusalRun: Sendable {
+package struct RefusalStreak: Sendable {
     package static let limit = 10
     private static let probeIntervalMax = Duration.seconds(300)
 
@@ -17,7 +17,7 @@ package struct RefusalRun: Sendable {
     package mutating func recordRefusal() { count += 1 }
 
     /// Ends the streak, after a successful delivery or when an operator resumes the connector.
-    package mutating func reset() { self = RefusalRun() }
+    package mutating func reset() { self = RefusalStreak() }
 
     /// How long a paused connector waits before it tries again by itself.
     package mutating func nextProbeDelay() -> Duration {

@@ -82,7 +82,7 @@ struct DataGap: Error, CustomStringConvertible {
 
 extension Optional {
     /// A connector's connection, which exists between `open` and `close`.
-    func orClosed() throws(BridgeError) -> Wrapped {
+    func requireOpen() throws(BridgeError) -> Wrapped {
         guard let self else { throw BridgeError("the connection is closed") }
         return self
     }

@@ -25,7 +25,7 @@ struct Main: AsyncParsableCommand {
         // The broker libraries write to sockets that a peer may have closed.
         signal(SIGPIPE, SIG_IGN)
         Allocator.configure()
-        MemoryDumps.forbid()
+        MemoryDumps.disable()
         do { try Sodium.start() } catch { exit(withError: error) }
         await main(nil)
     }

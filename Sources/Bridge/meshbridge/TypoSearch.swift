@@ -20,8 +20,8 @@ struct TypoSearch {
             let view: SitesView = try await mesh.site.ask { try await $0.sites() }
             let unknown: [String] = others.subtracting(view.sites.map(\.site)).sorted()
             if unknown.isEmpty { return nil }
-            let doubt: String = view.missing?.first.map { ", but \($0.message)" } ?? ""
-            return "the server knows no site '\(unknown.joined(separator: "' or '"))'\(doubt)"
+            let caveat: String = view.missing?.first.map { ", but \($0.message)" } ?? ""
+            return "the server knows no site '\(unknown.joined(separator: "' or '"))'\(caveat)"
         } catch { return "cannot list the sites: \(describe(error))" }
     }
 

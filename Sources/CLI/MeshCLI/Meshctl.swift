@@ -80,33 +80,33 @@ struct Meshctl: AsyncParsableCommand {
 
     /// The arguments, with a negative amount for `increment` moved behind `--` so that it is not
     /// parsed as an option.
-    private static var words: [String] {
-        let words = Array(CommandLine.arguments.dropFirst())
-        guard words.first == "increment", !words.contains("--"),
-            let index = words.lastIndex(where: { $0.hasPrefix("-") && Int64($0) != nil })
-        else { return words }
-        var rest = words[(index + 1)...]
+    private static var arguments: [String] {
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        guard arguments.first == "increment", !arguments.contains("--"),
+            let index = arguments.lastIndex(where: { $0.hasPrefix("-") && Int64($0) != nil })
+        else { return arguments }
+        var rest = arguments[(index + 1)...]
         while let option = rest.popFirst() {
             // If a positional argument follows, the number may be the key, so it is not moved.
-            guard option.hasPrefix("--") else { return words }
+            guard option.hasPrefix("--") else { return arguments }
             if !["--floor", "--retry"].contains(option), !option.contains("=") {
                 _ = rest.popFirst()
             }
         }
-        return words[..<index] + words[(index + 1)...] + ["--", words[index]]
+        return arguments[..<index] + arguments[(index + 1)...] + ["--", arguments[index]]
     }
 
     static func main() async {
         // Exit silently when the reader of a pipe, such as `head`, closes it.
         signal(SIGPIPE, SIG_DFL)
-        MemoryDumps.forbid()
+        MemoryDumps.disable()
         Glibc.exit(PartialResponses.exitCode(replacing: await runCommand()))
     }
 
     /// - Returns: the exit code that the command chose.
     private static func runCommand() async -> Int32 {
         do {
-            var command = try parseAsRoot(words)
+            var command = try parseAsRoot(arguments)
             let check: KeyCheck? = try (command as? any KeyedCommand).flatMap(KeyCheck.init)
             try await check?.run()
             if var asynchronous = command as? any AsyncParsableCommand {
@@ -119,7 +119,7 @@ struct Meshctl: AsyncParsableCommand {
             return code.rawValue
         } catch {
             guard let failure = Failure(of: error) else { exit(withError: error) }
-            Console.complain(failure.message)
+            Console.report(failure.message)
             return failure.code
         }
     }

@@ -41,7 +41,7 @@ package enum FileFormat: Equatable {
         }
     }
 
-    package static func refusal(of name: String) -> TableError {
+    package static func unsupportedError(of name: String) -> TableError {
         TableError("this is \(name), which cannot be read; use CSV, TSV, JSON or xlsx")
     }
 }
@@ -61,7 +61,7 @@ package enum TextSyntax {
         }
         let text = start[...].string.lowercased()
         if ["<?xml", "<!doctype", "<html", "<table"].contains(where: text.hasPrefix) {
-            throw FileFormat.refusal(of: "an XML or HTML document")
+            throw FileFormat.unsupportedError(of: "an XML or HTML document")
         }
         let isJSON =
             ["json", "ndjson", "jsonl"].contains(fileExtension)

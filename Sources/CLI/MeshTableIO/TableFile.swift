@@ -36,7 +36,7 @@ package final class TableFile {
         case .text: content = .text(input)
         case .zip where !isCompressed: content = .workbook(try Workbook(ZipArchive(file)))
         case .zip, .gzip: throw TableError("this is an archive inside a gzip file; unpack it first")
-        case .unsupported(let name): throw FileFormat.refusal(of: name)
+        case .unsupported(let name): throw FileFormat.unsupportedError(of: name)
         }
         self.file = file
         self.options = options

@@ -101,7 +101,7 @@ final class Workbook {
             ("Index/Document.iwa", "an Apple Numbers or Pages document"),
         ]
         if let other = others.first(where: { archive.contains($0.0) }) {
-            throw FileFormat.refusal(of: other.1)
+            throw FileFormat.unsupportedError(of: other.1)
         }
         guard archive.contains("_rels/.rels"),
             let main = try relationships(of: "", in: archive).first(where: {
@@ -122,8 +122,8 @@ final class Workbook {
         try forEach(of: ["Relationship"], in: events) { _, item in
             let target = item["Target"] ?? ""
             var path = target.hasPrefix("/") || target.hasPrefix("\\") ? [] : folder
-            for step in ZipArchive.steps(of: target) where step != "." {
-                if step == ".." { _ = path.popLast() } else { path.append(step) }
+            for component in ZipArchive.components(of: target) where component != "." {
+                if component == ".." { _ = path.popLast() } else { path.append(component) }
             }
             let type = String(item["Type"]?.split(separator: "/").last ?? "")
             all.append((item["Id"] ?? "", type, path.joined(separator: "/")))

@@ -43,7 +43,9 @@ final class ZipArchive {
     deinit { zip_discard(handle) }
 
     /// Splits a path. Some Windows libraries write backslashes.
-    static func steps(of path: String) -> [Substring] { path.split { $0 == "/" || $0 == "\\" } }
+    static func components(of path: String) -> [Substring] {
+        path.split { $0 == "/" || $0 == "\\" }
+    }
 
     func contains(_ name: String) -> Bool { indexes[Self.normalized(name)] != nil }
 
@@ -77,7 +79,7 @@ final class ZipArchive {
     }
 
     private static func normalized(_ name: String) -> String {
-        steps(of: name.lowercased()).joined(separator: "/")
+        components(of: name.lowercased()).joined(separator: "/")
     }
 
     private func failure(_ part: String) -> TableError {

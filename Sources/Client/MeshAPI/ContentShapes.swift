@@ -62,7 +62,7 @@ public struct ServerContentView: Codable, Sendable {
     /// The release that it is moving to.
     public var target: String
     /// `active`, `fetching`, `ready`, `held` or `failed`; `unknown` if it has reported nothing.
-    public var phase: StableWord<ServerContentView>
+    public var phase: StableCode<ServerContentView>
     /// The bytes of the target that it has.
     public var bytesHere: UInt64
     /// The target's total size.
@@ -74,7 +74,7 @@ public struct ServerContentView: Codable, Sendable {
     /// The server's stage in the rollout of its target, from 1; nil if that is not staged.
     public var stage: Int?
     /// How this compares with `intended`; nil from a server that predates the field.
-    public var state: StableWord<ContentState>?
+    public var state: StableCode<ContentState>?
     /// The newest release that is due and open to the server.
     public var intended: String?
     /// Whether the server responds, so that this entry is current.
@@ -85,7 +85,7 @@ public struct ServerContentView: Codable, Sendable {
     /// Creates an entry.
     public init(
         node: String, site: String, active: String?, target: String,
-        phase: StableWord<ServerContentView>,
+        phase: StableCode<ServerContentView>,
         bytesHere: UInt64, bytesAll: UInt64, reason: String?, toldSeconds: Double?
     ) {
         self.node = node

@@ -5,7 +5,7 @@ public struct AddressView: Codable, Sendable {
     /// `host:port`.
     public var address: String
     /// How it was discovered: `seed`, `beacon`, `remembered` or `told` (advertised by a peer).
-    public var rung: StableWord<AddressView>
+    public var rung: StableCode<AddressView>
     /// The node that last responded there.
     public var node: String?
     /// How often it was dialled.
@@ -14,14 +14,14 @@ public struct AddressView: Codable, Sendable {
     public var failures: Int
     /// Why the last dial failed: `unreachable`, `dns_failed`, `web_server`, `own_address`,
     /// `wrong_mesh`, `no_common_version` or `certificate_refused`.
-    public var code: StableWord<WhyView>?
+    public var code: StableCode<WhyView>?
     /// The same failure as a message.
     public var error: String?
 
     /// Creates an entry.
     public init(
-        address: String, rung: StableWord<AddressView>, node: String?, dials: Int, failures: Int,
-        code: StableWord<WhyView>?,
+        address: String, rung: StableCode<AddressView>, node: String?, dials: Int, failures: Int,
+        code: StableCode<WhyView>?,
         error: String?
     ) {
         self.address = address
@@ -41,7 +41,7 @@ public struct WhyView: Codable, Sendable {
     /// The node, scope or address that was diagnosed.
     public var subject: String
     /// The cause.
-    public var code: StableWord<WhyView>
+    public var code: StableCode<WhyView>
     /// The details, in English.
     public var detail: String
     /// The suggested remedy; nil if none is needed.
@@ -55,7 +55,7 @@ public struct WhyView: Codable, Sendable {
     public var isFine: Bool { code == .inStep || code == .relayed }
 
     /// Creates a diagnosis.
-    public init(_ subject: String, _ code: StableWord<WhyView>, detail: String, next: String? = nil)
+    public init(_ subject: String, _ code: StableCode<WhyView>, detail: String, next: String? = nil)
     {
         self.subject = subject
         self.code = code

@@ -94,7 +94,7 @@ public struct FeedRequest: Codable, Sendable {
 /// One line of the response to `POST /v1/changes`: up to 500 events and about 1 MiB of values.
 ///
 /// A page without events still advances the progress. An idle feed sends one every 15 seconds.
-public struct FeedPage: Codable, Sendable, SpelledAsSent {
+public struct FeedPage: Codable, Sendable, SnakeCaseKeyed {
     /// In the order in which they have to be applied.
     public var events: [FeedEvent]
     /// What these events add to the consumer's progress.

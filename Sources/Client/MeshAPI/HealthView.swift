@@ -3,15 +3,15 @@
 /// The assessment of one server. `Issues.md` in the manual describes the checks.
 public struct HealthView: Codable, Sendable, Equatable {
     /// `ok`, `unknown` or `issues`: the worst state of its checks.
-    public var state: StableWord<HealthView>
+    public var state: StableCode<HealthView>
     /// The state of each check that applies to the server, such as `records` or `disk`.
-    public var checks: [String: StableWord<HealthView>]
+    public var checks: [String: StableCode<HealthView>]
     /// The reasons for a state other than `ok`, the first cause first.
     public var issues: [IssueView]
 
     /// Creates an assessment.
     public init(
-        state: StableWord<HealthView>, checks: [String: StableWord<HealthView>], issues: [IssueView]
+        state: StableCode<HealthView>, checks: [String: StableCode<HealthView>], issues: [IssueView]
     ) { (self.state, self.checks, self.issues) = (state, checks, issues) }
 
     func write(to writer: inout JSONWriter) {
@@ -23,7 +23,7 @@ public struct HealthView: Codable, Sendable, Equatable {
     }
 }
 
-extension StableWord<HealthView> {
+extension StableCode<HealthView> {
     /// Recent evidence shows no problem.
     public static let ok = Self(rawValue: "ok")
     /// The evidence is old or missing.
@@ -35,7 +35,7 @@ extension StableWord<HealthView> {
 /// How a server's content compares with the release that it should serve.
 public enum ContentState {}
 
-extension StableWord<ContentState> {
+extension StableCode<ContentState> {
     /// It serves the intended release.
     public static let current = Self(rawValue: "current")
     /// It waits only for an activation time.

@@ -11,13 +11,13 @@ public enum JSONText {
 
     static func append(_ text: UnsafeBufferPointer<UInt8>, to json: inout [UInt8]) {
         json.append(UInt8(ascii: "\""))
-        var clean = 0
+        var runStart = 0
         for index in text.indices where isEscaped(text[index]) {
-            json += text[clean..<index]
+            json += text[runStart..<index]
             escape(text[index], to: &json)
-            clean = index + 1
+            runStart = index + 1
         }
-        json += text[clean...]
+        json += text[runStart...]
         json.append(UInt8(ascii: "\""))
     }
 

@@ -229,12 +229,12 @@ extension SiteView {
             writer.member("site", site)
             writer.member("state", state.rawValue)
             writer.member("state_seconds", stateSeconds)
-            writer.array("trouble", trouble) { writer, one in
+            writer.array("trouble", trouble) { writer, entry in
                 writer.object { writer in
-                    writer.member("code", one.code)
-                    writer.member("detail", one.detail)
-                    if let issue = one.issue { writer.nested("issue") { issue.write(to: &$0) } }
-                    writer.member("node", one.node)
+                    writer.member("code", entry.code)
+                    writer.member("detail", entry.detail)
+                    if let issue = entry.issue { writer.nested("issue") { issue.write(to: &$0) } }
+                    writer.member("node", entry.node)
                 }
             }
             writer.member("unsent", unsent)

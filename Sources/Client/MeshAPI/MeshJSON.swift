@@ -23,7 +23,7 @@ public enum MeshJSON {
     /// Decodes a request or a response.
     public static func decode<T: Decodable>(_ type: T.Type, from data: Data) throws -> T {
         let decoder = JSONDecoder()
-        if !(type is any SpelledAsSent.Type) {
+        if !(type is any SnakeCaseKeyed.Type) {
             decoder.keyDecodingStrategy = .convertFromSnakeCase
         }
         return try decoder.decode(type, from: data)
@@ -32,4 +32,4 @@ public enum MeshJSON {
 
 /// A response whose coding keys are already in snake case. Converting the keys of thousands of
 /// entries would take longer than parsing them.
-protocol SpelledAsSent {}
+protocol SnakeCaseKeyed {}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Every site of the mesh, those with health issues first.
-public struct SitesView: Codable, Sendable, SpelledAsSent {
+public struct SitesView: Codable, Sendable, SnakeCaseKeyed {
     /// The API version.
     public var v = meshAPIVersion
     /// The responding node.
@@ -24,7 +24,7 @@ public struct SiteView: Codable, Sendable {
     public var site: String
     /// The worst state that applies: `dark` (offline), `partly` (some servers offline), `troubled`
     /// (has health issues), `behind`, `unknown` or `well`.
-    public var state: StableWord<SiteView>
+    public var state: StableCode<SiteView>
     /// How long it has been fully or partly offline.
     public var stateSeconds: Double?
     /// How many servers it has.
@@ -72,7 +72,7 @@ public struct SiteView: Codable, Sendable {
 
     /// Creates a site.
     public init(
-        site: String, state: StableWord<SiteView>, stateSeconds: Double?, servers: Int, alive: Int,
+        site: String, state: StableCode<SiteView>, stateSeconds: Double?, servers: Int, alive: Int,
         behind: UInt64?, behindSeconds: Double?, versions: [String], trouble: [Trouble]
     ) {
         self.site = site

@@ -4,7 +4,7 @@
 ///
 /// It is not an enum, because a newer server may send a code that this program does not know.
 /// `Subject` only keeps the different sets of codes apart.
-public struct StableWord<Subject>: RawRepresentable, Hashable, Codable, Sendable,
+public struct StableCode<Subject>: RawRepresentable, Hashable, Codable, Sendable,
     CustomStringConvertible
 {
     /// The code in JSON.
@@ -18,7 +18,7 @@ public struct StableWord<Subject>: RawRepresentable, Hashable, Codable, Sendable
 }
 
 /// Why a server or a scope is not in sync.
-extension StableWord<WhyView> {
+extension StableCode<WhyView> {
     /// It is in sync.
     public static let inStep = Self(rawValue: "in_step")
     /// It is reached through other servers.
@@ -56,7 +56,7 @@ extension StableWord<WhyView> {
 }
 
 /// How an address was discovered.
-extension StableWord<AddressView> {
+extension StableCode<AddressView> {
     /// It is in the settings or the enrolment ticket.
     public static let seed = Self(rawValue: "seed")
     /// Multicast announced it.
@@ -68,7 +68,7 @@ extension StableWord<AddressView> {
 }
 
 /// The health of a site.
-extension StableWord<SiteView> {
+extension StableCode<SiteView> {
     /// All of its servers are unreachable.
     public static let dark = Self(rawValue: "dark")
     /// Some of its servers are unreachable.
@@ -84,7 +84,7 @@ extension StableWord<SiteView> {
 }
 
 /// A server's progress with a content release.
-extension StableWord<ServerContentView> {
+extension StableCode<ServerContentView> {
     /// It serves its target release.
     public static let active = Self(rawValue: "active")
     /// Chunks are missing.

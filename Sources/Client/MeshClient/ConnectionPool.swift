@@ -10,11 +10,11 @@ internal import Synchronization
 final class ConnectionPool: Sendable {
     private static let idleMax = 16
     /// It is shorter than the server's idle timeout.
-    private static let patience = TimeAmount.seconds(30)
+    private static let idleTimeout = TimeAmount.seconds(30)
 
     private struct State {
         var idle: [(number: UInt64, endpoint: Endpoint, channel: any Channel)] = []
-        var last: UInt64 = 0
+        var lastNumber: UInt64 = 0
         /// TLS contexts by the path of their CA file.
         var tls: [String?: ClientTLS] = [:]
     }
@@ -36,20 +36,20 @@ final class ConnectionPool: Sendable {
 
     /// Returns a connection to the pool after a complete response, or closes it if the pool is
     /// full.
-    func give(_ channel: any Channel, to endpoint: Endpoint) {
+    func release(_ channel: any Channel, to endpoint: Endpoint) {
         let number: UInt64? = state.withLock { state in
             guard state.idle.count < Self.idleMax else { return nil }
-            state.last += 1
-            state.idle.append((state.last, endpoint, channel))
-            return state.last
+            state.lastNumber += 1
+            state.idle.append((state.lastNumber, endpoint, channel))
+            return state.lastNumber
         }
         guard let number else { return channel.close(promise: nil) }
-        channel.eventLoop.scheduleTask(in: Self.patience) { [weak self] in
-            self?.end(number)
+        channel.eventLoop.scheduleTask(in: Self.idleTimeout) { [weak self] in
+            self?.closeIdle(number)
         }
     }
 
-    private func end(_ number: UInt64) {
+    private func closeIdle(_ number: UInt64) {
         let channel = state.withLock { state in
             state.idle.firstIndex { $0.number == number }
                 .map { state.idle.remove(at: $0).channel }
@@ -64,9 +64,9 @@ final class ConnectionPool: Sendable {
                 (try self.tls(authority), host)
             } else { nil }
         let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(min(exchange.patience ?? .seconds(5), .seconds(5)))
+            .connectTimeout(min(exchange.timeout ?? .seconds(5), .seconds(5)))
             .channelInitializer { channel in
-                exchange.end(with: channel)
+                exchange.associate(with: channel)
                 return channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     if let (tls, host) = tls { try pipeline.addHandler(try tls.handler(for: host)) }
@@ -84,12 +84,12 @@ final class ConnectionPool: Sendable {
     private func tls(_ authority: String?) throws -> ClientTLS {
         try state.withLock { state in
             if let known = state.tls[authority] { return known }
-            let made: ClientTLS
-            do { made = try ClientTLS(authority: authority) } catch {
+            let created: ClientTLS
+            do { created = try ClientTLS(authority: authority) } catch {
                 throw ClientError.noTLS("\(error)")
             }
-            state.tls[authority] = made
-            return made
+            state.tls[authority] = created
+            return created
         }
     }
 }

@@ -52,10 +52,10 @@ extension NodeClient {
 
     /// Uploads chunks of a release.
     @available(*, deprecated, renamed: "sendChunks(_:_:bytes:)")
-    public func sendChunks(_ manifest: String, _ places: [Range<Int>], _ bytes: [UInt8])
+    public func sendChunks(_ manifest: String, _ indexes: [Range<Int>], _ bytes: [UInt8])
         async throws
     {
-        try await sendChunks(manifest, places, bytes: bytes)
+        try await sendChunks(manifest, indexes, bytes: bytes)
     }
 
     /// The change feed without checkpoints.
@@ -75,7 +75,7 @@ extension NodeClient {
     public func signedExport(_ namespace: String) async throws -> AsyncThrowingStream<
         [UInt8], any Error
     > {
-        let lines: AnswerLines = try await signedExport(namespace)
+        let lines: ResponseLines = try await signedExport(namespace)
         return Self.stream(lines) { $0 }
     }
 

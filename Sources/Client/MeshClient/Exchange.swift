@@ -17,18 +17,18 @@ struct Exchange: Sendable {
     let head: HTTPRequestHead
     let body: ByteBuffer
     let parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Continuation
-    let flow: Flow
+    let throttle: ReadThrottle
     /// How long the server may be silent; nil for no limit.
-    let patience: TimeAmount?
+    let timeout: TimeAmount?
     /// Whether the connection came from the pool.
-    let isOnKept: Bool
+    let isReused: Bool
     /// Returns the connection to the pool if it can be reused.
-    let keep: (@Sendable (any Channel) -> Void)?
+    let release: (@Sendable (any Channel) -> Void)?
     let upload: FileUpload?
     let probe: Probe?
 
     /// Closes the connection if the reader cancels the response.
-    func end(with channel: any Channel) {
+    func associate(with channel: any Channel) {
         parts.onTermination = { reason in
             if case .cancelled = reason { channel.close(promise: nil) }
         }
@@ -74,7 +74,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         _ exchange: Exchange, _ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?
     ) {
         (self.exchange, hasHead, lastProgress, backlog) = (exchange, false, .now(), 0)
-        exchange.flow.begin(context.channel)
+        exchange.throttle.begin(context.channel)
         context.write(wrapOutboundOut(.head(exchange.head)), promise: nil)
         if let upload = exchange.upload {
             send(upload, from: 0, context: context)
@@ -83,7 +83,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
             context.write(wrapOutboundOut(.body(.byteBuffer(exchange.body))), promise: nil)
             context.write(wrapOutboundOut(.end(nil)), promise: promise)
         }
-        if let timeout = exchange.patience { watch(context, timeout: timeout) }
+        if let timeout = exchange.timeout { watch(context, timeout: timeout) }
         if let probe = exchange.probe { schedule(probe, context: context) }
     }
 
@@ -128,7 +128,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
                 if isAlive || self.lastProgress > start {
                     return self.schedule(probe, context: context)
                 }
-                self.end(context, .unreachable("the server stopped responding"), isSilent: true)
+                self.end(context, .unreachable("the server stopped responding"), timedOut: true)
             }
         }
     }
@@ -141,10 +141,10 @@ final class ExchangeHandler: ChannelDuplexHandler {
             guard let exchange = self.exchange else { return }
             let backlog = context.channel.sendBacklog
             // While the caller reads slowly, the silence is not the server's.
-            if backlog < self.backlog || !exchange.flow.isOpen { self.lastProgress = .now() }
+            if backlog < self.backlog || !exchange.throttle.isOpen { self.lastProgress = .now() }
             self.backlog = backlog
             if .now() < self.lastProgress + timeout { return self.watch(context, timeout: timeout) }
-            self.end(context, .unreachable("timed out waiting for the server"), isSilent: true)
+            self.end(context, .unreachable("timed out waiting for the server"), timedOut: true)
         }
     }
 
@@ -158,12 +158,12 @@ final class ExchangeHandler: ChannelDuplexHandler {
             exchange.parts.yield(.head(status: Int(head.status.code), headers: fields))
         case .body(let buffer):
             exchange.parts.yield(.bytes(Array(buffer.readableBytesView)))
-            exchange.flow.came(buffer.readableBytes)
+            exchange.throttle.didReceive(buffer.readableBytes)
         case .end:
             self.exchange = nil
             timer?.cancel()
-            if staysOpen, exchange.flow.isOpen, let keep = exchange.keep {
-                keep(context.channel)
+            if staysOpen, exchange.throttle.isOpen, let release = exchange.release {
+                release(context.channel)
             } else {
                 context.close(promise: nil)
             }
@@ -185,13 +185,13 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     private func end(
-        _ context: ChannelHandlerContext, _ error: ClientError, isSilent: Bool = false
+        _ context: ChannelHandlerContext, _ error: ClientError, timedOut: Bool = false
     ) {
         guard let exchange else { return }
         self.exchange = nil
         timer?.cancel()
-        let mayBeUnseen = exchange.isOnKept && !hasHead && !isSilent
-        exchange.parts.finish(throwing: mayBeUnseen ? StaleConnection() : error)
+        let isStale = exchange.isReused && !hasHead && !timedOut
+        exchange.parts.finish(throwing: isStale ? StaleConnection() : error)
         context.close(promise: nil)
     }
 }

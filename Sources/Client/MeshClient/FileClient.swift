@@ -24,7 +24,7 @@ public struct FileClient: Sendable {
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
         try await node.write(
-            "PUT", Call.target(namespace, key, site: options.site, under: "files"), body: body,
+            "PUT", APICall.target(namespace, key, site: options.site, under: "files"), body: body,
             type: contentType, options: options)
     }
 
@@ -37,9 +37,9 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, upload: String? = nil,
         receive: ([UInt8]) throws -> Void
     ) async throws -> String {
-        var path: String = Call.target(namespace, key, site: site, under: "files")
+        var path: String = APICall.target(namespace, key, site: site, under: "files")
         if let upload { path += "\(site == nil ? "?" : "&")upload=\(NodeClient.escape(upload))" }
-        return try await node.connection.download(Call(path: path), receive: receive)
+        return try await node.connection.download(APICall(path: path), receive: receive)
             .header("Content-Type") ?? ""
     }
 
@@ -48,9 +48,9 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, from path: String, contentType: String,
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
-        var call: Call = Call(
+        var call: APICall = APICall(
             method: "PUT",
-            path: Call.target(namespace, key, site: options.site, under: "files"),
+            path: APICall.target(namespace, key, site: options.site, under: "files"),
             headers: [("Content-Type", contentType)])
         call.upload = try FileUpload(path: path)
         return try await node.write(call, options: options)
@@ -63,7 +63,8 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, range: ClosedRange<UInt64>,
         receive: ([UInt8]) throws -> Void
     ) async throws {
-        var call: Call = Call(path: Call.target(namespace, key, site: site, under: "files"))
+        var call: APICall = APICall(
+            path: APICall.target(namespace, key, site: site, under: "files"))
         call.headers = [("Range", "bytes=\(range.lowerBound)-\(range.upperBound)")]
         _ = try await node.connection.download(call, expecting: 206, receive: receive)
     }

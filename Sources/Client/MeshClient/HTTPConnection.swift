@@ -12,7 +12,7 @@ internal import NIOPosix
     internal import Foundation
 #endif
 
-struct Answer: Sendable {
+struct APIResponse: Sendable {
     let status: Int
     let headers: [(name: String, value: String)]
     let body: [UInt8]
@@ -23,7 +23,7 @@ struct Answer: Sendable {
 }
 
 /// A request to the API.
-struct Call: Sendable {
+struct APICall: Sendable {
     var method = "GET"
     var path: String
     var headers: [(name: String, value: String)] = []
@@ -38,12 +38,12 @@ struct Call: Sendable {
     var idempotencyKey: String? { headers.first { $0.name == "Idempotency-Key" }?.value }
 
     /// Whether sending it twice has the same effect as sending it once.
-    var mayBeRepeated: Bool {
+    var isIdempotent: Bool {
         method == "GET" || idempotencyKey != nil
     }
 }
 
-extension Call {
+extension APICall {
     /// The path and query that address a key.
     static func target(
         _ namespace: String, _ key: String, site: String?, under route: String = "records"
@@ -70,13 +70,13 @@ struct HTTPConnection: Sendable {
     }
 
     /// The largest response that is buffered in memory.
-    static let answerBytesMax = 256 << 20
+    static let responseBytesMax = 256 << 20
     /// The first line of a signed export has up to 32 MiB of retained signatures in hexadecimal.
     static let lineBytesMax = 40 << 20
 
     let endpoint: Endpoint
     /// How long the server may be silent; nil for no limit.
-    let patience: Duration?
+    let timeout: Duration?
     let pool: ConnectionPool
     var onWarning: (@Sendable (String) -> Void)?
     var onPartial: (@Sendable (String) -> Void)?
@@ -98,34 +98,35 @@ struct HTTPConnection: Sendable {
     /// Sends a request on a dedicated connection and streams the response.
     ///
     /// - Throws: `ClientError.unreachable` if the server does not respond.
-    func parts(_ call: Call) async throws -> AnswerParts {
+    func parts(_ call: APICall) async throws -> ResponseParts {
         var waited = Duration.zero
         while true {
-            var (parts, exchange) = prepare(call, isOnKept: false, keeps: false)
+            var (parts, exchange) = prepare(call, isReused: false, keepAlive: false)
             try await open(exchange)
             var iterator = parts.makeAsyncIterator()
             parts.first = try await iterator.next(isolation: #isolation)
             guard case .head(let status, let headers) = parts.first,
-                try await waitToRetry(Answer(status: status, headers: headers, body: []), &waited)
+                try await waitToRetry(
+                    APIResponse(status: status, headers: headers, body: []), &waited)
             else { return parts }
         }
     }
 
     /// Passes the body of a successful response to `receive` and returns its head, or throws.
-    func download(_ call: Call, expecting status: Int = 200, receive: ([UInt8]) throws -> Void)
-        async throws -> Answer
+    func download(_ call: APICall, expecting status: Int = 200, receive: ([UInt8]) throws -> Void)
+        async throws -> APIResponse
     {
-        var (head, problem) = (Answer(status: 0, headers: [], body: []), [UInt8]())
+        var (head, problem) = (APIResponse(status: 0, headers: [], body: []), [UInt8]())
         for try await part in try await parts(call) {
             switch part {
             case .head(let code, let headers):
-                head = Answer(status: code, headers: headers, body: [])
+                head = APIResponse(status: code, headers: headers, body: [])
             case .bytes(let bytes) where head.status == status: try receive(bytes)
             case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
             }
         }
         guard head.status == status else {
-            throw Answer(status: head.status, headers: [], body: problem).problem
+            throw APIResponse(status: head.status, headers: [], body: problem).problem
         }
         return head
     }
@@ -134,18 +135,19 @@ struct HTTPConnection: Sendable {
     /// such a request, so any request may be repeated.
     ///
     /// - Returns: false if the response is final; its warning has then been delivered.
-    private func waitToRetry(_ answer: Answer, _ waited: inout Duration) async throws -> Bool {
-        if answer.status == 429 {
-            let seconds = answer.header("Retry-After").flatMap { UInt32($0) } ?? 1
+    private func waitToRetry(_ response: APIResponse, _ waited: inout Duration) async throws -> Bool
+    {
+        if response.status == 429 {
+            let seconds = response.header("Retry-After").flatMap { UInt32($0) } ?? 1
             let delay = Duration.seconds(max(1, seconds))
             waited += delay
-            if waited <= patience ?? .seconds(60) {
+            if waited <= timeout ?? .seconds(60) {
                 try await Task.sleep(for: delay)
                 return true
             }
         }
-        if let onWarning, let warning = answer.header("Mesh-Warning") { onWarning(warning) }
-        if let onPartial, let ranges = answer.header("Mesh-Partial") { onPartial(ranges) }
+        if let onWarning, let warning = response.header("Mesh-Warning") { onWarning(warning) }
+        if let onPartial, let ranges = response.header("Mesh-Partial") { onPartial(ranges) }
         return false
     }
 
@@ -158,14 +160,14 @@ struct HTTPConnection: Sendable {
     }
 
     private func prepare(
-        _ call: Call, isOnKept: Bool, keeps: Bool
-    ) -> (AnswerParts, Exchange) {
+        _ call: APICall, isReused: Bool, keepAlive: Bool
+    ) -> (ResponseParts, Exchange) {
         let (stream, continuation) = AsyncThrowingStream.makeStream(of: Part.self)
         var headers = HTTPHeaders([
             ("Host", endpoint.authority),
             ("Content-Length", "\(call.upload?.size ?? call.body.count)"),
         ])
-        if !keeps { headers.add(name: "Connection", value: "close") }
+        if !keepAlive { headers.add(name: "Connection", value: "close") }
         if let token = endpoint.token {
             headers.add(name: "Authorization", value: "Bearer \(token)")
         }
@@ -174,62 +176,62 @@ struct HTTPConnection: Sendable {
         if call.isRetry || (call.idempotencyKey != nil && attempts?.mayHaveLanded == true) {
             headers.add(name: "Mesh-Retry", value: "true")
         }
-        let flow = Flow()
-        let keep: @Sendable (any Channel) -> Void = { [pool, endpoint] channel in
-            pool.give(channel, to: endpoint)
+        let throttle = ReadThrottle()
+        let release: @Sendable (any Channel) -> Void = { [pool, endpoint] channel in
+            pool.release(channel, to: endpoint)
         }
         let exchange = Exchange(
             head: HTTPRequestHead(
                 version: .http1_1, method: HTTPMethod(rawValue: call.method), uri: call.path,
                 headers: headers),
-            body: ByteBuffer(bytes: call.body), parts: continuation, flow: flow,
-            patience: patience.map { TimeAmount($0 + call.wait) }, isOnKept: isOnKept,
-            keep: keeps ? keep : nil, upload: call.upload, probe: probe)
-        return (AnswerParts(stream: stream, flow: flow), exchange)
+            body: ByteBuffer(bytes: call.body), parts: continuation, throttle: throttle,
+            timeout: timeout.map { TimeAmount($0 + call.wait) }, isReused: isReused,
+            release: keepAlive ? release : nil, upload: call.upload, probe: probe)
+        return (ResponseParts(stream: stream, throttle: throttle), exchange)
     }
 
     /// Sends a request and buffers the response. An error status is thrown as a `Problem`.
-    func answer(_ call: Call) async throws -> Answer {
+    func perform(_ call: APICall) async throws -> APIResponse {
         // Count the caller's earlier attempt, whose outcome stays unknown whatever this one does.
         if call.isRetry, let key = call.idempotencyKey { attempts?.recordSending(key: key) }
         var waited = Duration.zero
         while true {
-            let answer = try await send(call)
-            if answer.status >= 400, call.idempotencyKey != nil {
-                attempts?.record(answer.problem)
+            let response = try await send(call)
+            if response.status >= 400, call.idempotencyKey != nil {
+                attempts?.record(response.problem)
             }
-            if try await waitToRetry(answer, &waited) { continue }
-            if answer.status >= 400 { throw answer.problem }
-            return answer
+            if try await waitToRetry(response, &waited) { continue }
+            if response.status >= 400 { throw response.problem }
+            return response
         }
     }
 
-    private func send(_ call: Call) async throws -> Answer {
+    private func send(_ call: APICall) async throws -> APIResponse {
         // A stale pooled connection forces a resend, which is safe only for idempotent requests.
-        if call.mayBeRepeated, call.upload == nil, mayUseKept, let kept = pool.take(endpoint) {
-            let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
-            exchange.end(with: kept)
+        if call.isIdempotent, call.upload == nil, mayReuse, let pooled = pool.take(endpoint) {
+            let (parts, exchange) = prepare(call, isReused: true, keepAlive: true)
+            exchange.associate(with: pooled)
             if let key = call.idempotencyKey { attempts?.recordSending(key: key) }
-            kept.writeAndFlush(exchange).whenFailure { _ in
+            pooled.writeAndFlush(exchange).whenFailure { _ in
                 // This has no effect if the handler has already reported a more specific error.
                 exchange.parts.finish(throwing: StaleConnection())
             }
             do { return try await collect(parts) } catch is StaleConnection {}
         }
         // A response can overtake an upload, which leaves the connection unusable.
-        let (parts, exchange) = prepare(call, isOnKept: false, keeps: call.upload == nil)
+        let (parts, exchange) = prepare(call, isReused: false, keepAlive: call.upload == nil)
         try await open(exchange)
         if let key = call.idempotencyKey { attempts?.recordSending(key: key) }
         return try await collect(parts)
     }
 
     /// A host that loses power leaves its connections half-open, so reuse over TCP needs a timeout.
-    private var mayUseKept: Bool {
+    private var mayReuse: Bool {
         if case .socket = endpoint { return true }
-        return patience != nil
+        return timeout != nil
     }
 
-    private func collect(_ parts: AnswerParts) async throws -> Answer {
+    private func collect(_ parts: ResponseParts) async throws -> APIResponse {
         var status = 0
         var headers: [(name: String, value: String)] = []
         var body: [UInt8] = []
@@ -238,20 +240,20 @@ struct HTTPConnection: Sendable {
             case .head(let code, let fields): (status, headers) = (code, fields)
             case .bytes(let bytes):
                 body += bytes
-                guard body.count <= Self.answerBytesMax else {
+                guard body.count <= Self.responseBytesMax else {
                     throw ClientError.unexpected(
-                        "the response exceeds \(Self.answerBytesMax) bytes")
+                        "the response exceeds \(Self.responseBytesMax) bytes")
                 }
             }
         }
         guard status != 0 else {
             throw ClientError.unreachable("the connection closed before the response was complete")
         }
-        return Answer(status: status, headers: headers, body: body)
+        return APIResponse(status: status, headers: headers, body: body)
     }
 }
 
-extension Answer {
+extension APIResponse {
     /// The problem document in the body, or a generic one for the status.
     var problem: Problem {
         if let problem = try? MeshJSON.decode(Problem.self, from: Data(body)) { return problem }

@@ -17,12 +17,12 @@ package struct IncidentClient: Sendable {
     }
 
     package func acknowledge(_ incident: IncidentView) async throws {
-        _ = try await node.connection.answer(
-            Call(method: "POST", path: path(of: incident, "/acknowledgement")))
+        _ = try await node.connection.perform(
+            APICall(method: "POST", path: path(of: incident, "/acknowledgement")))
     }
 
     package func discarded(_ incident: String, _ namespace: String, at server: String) async throws
-        -> AnswerLines
+        -> ResponseLines
     {
         let path: String =
             "/v1/discarded/\(NodeClient.escape(namespace))/\(NodeClient.escape(server))"

@@ -6,15 +6,15 @@ package enum KeyVersion {
     package static func etag(
         of key: String, in namespace: String, site: String?, at client: NodeClient
     ) async throws -> String? {
-        let call = Call(path: Call.target(namespace, key, site: site))
-        let response: AnswerParts = try await client.connection.parts(call)
+        let call = APICall(path: APICall.target(namespace, key, site: site))
+        let response: ResponseParts = try await client.connection.parts(call)
         guard case .head(let status, let headers) = response.first else {
             throw ClientError.unreachable("the server sent no response")
         }
         guard status == 200 || status == 404 else {
             throw ClientError.unexpected("reading a key returned the status \(status)")
         }
-        let head = Answer(status: status, headers: headers, body: [])
+        let head = APIResponse(status: status, headers: headers, body: [])
         return head.header("ETag")?.filter { $0 != "\"" }
     }
 }

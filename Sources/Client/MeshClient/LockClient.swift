@@ -22,15 +22,15 @@ package struct LockClient: Sendable {
         let path: String =
             "/v1/unlock-codes/\(NodeClient.escape(server))?challenge=\(NodeClient.escape(challenge))"
         let body: UnlockCodeBody = try NodeClient.decode(
-            try await node.connection.answer(Call(method: "POST", path: path)))
+            try await node.connection.perform(APICall(method: "POST", path: path)))
         return body.code
     }
 
     /// Gives a code to the locked server, which then starts.
     package func unlock(code: String) async throws -> LockView {
-        let call = Call(
+        let call = APICall(
             method: "POST", path: "/v1/lock", headers: [("Content-Type", "application/json")],
             body: Array(try MeshJSON.encode(UnlockCodeBody(code: code))))
-        return try NodeClient.decode(try await node.connection.answer(call))
+        return try NodeClient.decode(try await node.connection.perform(call))
     }
 }

@@ -16,7 +16,7 @@ package struct MaintenanceClient: Sendable {
 
     /// Tells the server that a backup has been stored, which resets the age that it reports.
     package func confirmBackup() async throws {
-        _ = try await node.connection.answer(Call(method: "POST", path: "/v1/backup/completed"))
+        _ = try await node.connection.perform(APICall(method: "POST", path: "/v1/backup/completed"))
     }
 
     /// One page of the servers' TLS certificates.
@@ -27,8 +27,8 @@ package struct MaintenanceClient: Sendable {
 
     /// Stores a renewal, which then replicates to the site.
     package func submit(_ renewal: TLSRenewalView, site: String) async throws {
-        _ = try await node.connection.answer(
-            Call(
+        _ = try await node.connection.perform(
+            APICall(
                 method: "POST", path: "/v1/tls-renewals?site=\(NodeClient.escape(site))",
                 headers: [("Content-Type", "application/json")],
                 body: Array(try MeshJSON.encode(renewal))))

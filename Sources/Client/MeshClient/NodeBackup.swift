@@ -11,6 +11,6 @@ extension NodeClient {
         includingContent: Bool = false, receive: ([UInt8]) throws -> Void
     ) async throws {
         _ = try await connection.download(
-            Call(path: "/v1/backup?content=\(includingContent)"), receive: receive)
+            APICall(path: "/v1/backup?content=\(includingContent)"), receive: receive)
     }
 }

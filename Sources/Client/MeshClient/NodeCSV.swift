@@ -28,8 +28,9 @@ extension NodeClient {
     ) async throws -> [QueryWarning] {
         var call =
             switch source {
-            case .request(let body): Call("POST", "/v1/sql", json: body)
-            case .statement(let name, let values): Call(path: Self.path(ofStatement: name, values))
+            case .request(let body): APICall("POST", "/v1/sql", json: body)
+            case .statement(let name, let values):
+                APICall(path: Self.path(ofStatement: name, values))
             }
         call.headers.append(("Accept", escapingFormulas ? "text/csv" : "text/csv; escape=none"))
         let warnings = try await connection.download(call, receive: receive).header("Mesh-Warnings")

@@ -27,22 +27,22 @@ public enum ClientError: Error, Sendable {
 public struct NodeClient: Sendable {
     var connection: HTTPConnection
     /// The idempotency key for writes that specify none.
-    let requestName: String?
+    let defaultKey: String?
 
     /// Creates a client without connecting.
     ///
     /// - Parameter timeout: how long the server may be silent; nil for no limit.
-    public init(_ endpoint: Endpoint, patience: Duration? = nil) {
-        self.init(endpoint, patience: patience, requestName: nil, ConnectionPool())
+    public init(_ endpoint: Endpoint, timeout: Duration? = nil) {
+        self.init(endpoint, timeout: timeout, defaultKey: nil, ConnectionPool())
     }
 
     init(
-        _ endpoint: Endpoint, patience: Duration?, requestName: String?, _ pool: ConnectionPool,
+        _ endpoint: Endpoint, timeout: Duration?, defaultKey: String?, _ pool: ConnectionPool,
         attempts: WriteAttempts? = nil
     ) {
-        connection = HTTPConnection(endpoint: endpoint, patience: patience, pool: pool)
+        connection = HTTPConnection(endpoint: endpoint, timeout: timeout, pool: pool)
         connection.attempts = attempts
-        self.requestName = requestName
+        self.defaultKey = defaultKey
     }
 
     /// Receives the server's warnings about requests that it accepted, such as an unknown site.
@@ -80,7 +80,8 @@ public struct NodeClient: Sendable {
 
     /// Why the node is not ready to serve apps; nil if it is.
     public func unreadiness() async throws -> String? {
-        do { _ = try await connection.answer(Call(path: "/readyz")) } catch let problem as Problem
+        do { _ = try await connection.perform(APICall(path: "/readyz")) } catch let problem
+            as Problem
             where problem.status == 503
         {
             return problem.detail.stripped
@@ -111,22 +112,22 @@ public struct NodeClient: Sendable {
     ///   - topic: `status`, `why`, `discovery` or `logs`.
     ///   - subject: what `why` diagnoses; by default the node that is asked.
     public func ask<Answer: Decodable>(
-        _ server: String, _ question: String, subject: String? = nil
+        _ server: String, _ topic: String, subject: String? = nil
     ) async throws -> Answer {
         let about = subject.map { "&subject=\(Self.escape($0))" } ?? ""
-        let path = "/v1/ask/\(Self.escape(server))?question=\(question)\(about)"
-        return try Self.decode(try await connection.answer(Call(method: "POST", path: path)))
+        let path = "/v1/ask/\(Self.escape(server))?question=\(topic)\(about)"
+        return try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
     }
 
     /// Removes the node from its mesh permanently. Needs the admin socket.
     public func leave(force: Bool = false) async throws -> LeaveView {
         let path = "/v1/leave" + (force ? "?force=true" : "")
-        return try Self.decode(try await connection.answer(Call(method: "POST", path: path)))
+        return try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
     }
 
     /// Starts an anti-entropy round with the node's peers.
     public func syncNow() async throws {
-        _ = try await connection.answer(Call(method: "POST", path: "/v1/sync"))
+        _ = try await connection.perform(APICall(method: "POST", path: "/v1/sync"))
     }
 
     /// The namespaces known to the node.
@@ -160,7 +161,7 @@ public struct NodeClient: Sendable {
     /// Revokes a token on all servers of the site.
     public func revokeToken(_ name: String, site: String? = nil) async throws {
         let path = "/v1/tokens/\(Self.escape(name))" + Self.site(site)
-        _ = try await connection.answer(Call(method: "DELETE", path: path))
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
     /// The servers of the node's site, with their URLs.
@@ -190,20 +191,20 @@ public struct NodeClient: Sendable {
     /// Reads a key.
     public func value(_ namespace: String, _ key: String, site: String? = nil) async throws -> Value
     {
-        let answer = try await connection.answer(
-            Call(path: Call.target(namespace, key, site: site)))
+        let response = try await connection.perform(
+            APICall(path: APICall.target(namespace, key, site: site)))
         return Value(
-            body: answer.body, contentType: answer.header("Content-Type") ?? "",
-            etag: (answer.header("ETag") ?? "").filter { $0 != "\"" },
-            siblings: answer.header("Mesh-Siblings").flatMap { Int($0) } ?? 0,
-            expires: answer.header("Mesh-Expires"))
+            body: response.body, contentType: response.header("Content-Type") ?? "",
+            etag: (response.header("ETag") ?? "").filter { $0 != "\"" },
+            siblings: response.header("Mesh-Siblings").flatMap { Int($0) } ?? 0,
+            expires: response.header("Mesh-Expires"))
     }
 
     /// All concurrent versions of a key, starting with the one that reads return.
     public func siblings(
         _ namespace: String, _ key: String, site: String? = nil
     ) async throws -> RecordsView {
-        var path = Call.target(namespace, key, site: site)
+        var path = APICall.target(namespace, key, site: site)
         path += (path.contains("?") ? "&" : "?") + "siblings=all"
         var all: RecordsView = try await get(path)
         while let next = all.next {
@@ -246,21 +247,21 @@ public struct NodeClient: Sendable {
     ) async throws -> [UInt8] {
         let all = parameters.map { "\(Self.escape($0))=\(Self.escape($1))" }.joined(separator: "&")
         let path = "/v1/records/\(Self.escape(namespace))?\(all)"
-        return try await connection.answer(Call(path: path)).body
+        return try await connection.perform(APICall(path: path)).body
     }
 
     /// Runs a query that is given as JSON, and returns the raw JSON result.
-    public func query(_ namespace: String, _ question: [UInt8]) async throws -> [UInt8] {
-        let call = Call("POST", "/v1/query/\(Self.escape(namespace))", json: question)
-        return try await connection.answer(call).body
+    public func query(_ namespace: String, _ request: [UInt8]) async throws -> [UInt8] {
+        let call = APICall("POST", "/v1/query/\(Self.escape(namespace))", json: request)
+        return try await connection.perform(call).body
     }
 
     /// Runs a SELECT over the indexed fields, and returns the rows as JSON or CSV.
     ///
     /// - Parameter request: `{"sql":"SELECT …","params":[…]}`.
-    public func sql(_ question: [UInt8], asCSV: Bool = false) async throws -> [UInt8] {
+    public func sql(_ request: [UInt8], asCSV: Bool = false) async throws -> [UInt8] {
         let type: String = asCSV ? "text/csv" : "application/json"
-        return try await connection.answer(Call("POST", "/v1/sql", json: question, accept: type))
+        return try await connection.perform(APICall("POST", "/v1/sql", json: request, accept: type))
             .body
     }
 
@@ -285,7 +286,7 @@ public struct NodeClient: Sendable {
     /// Removes a namespace's index.
     public func removeIndex(of namespace: String) async throws {
         let path = "/v1/indexes/\(Self.escape(namespace))"
-        _ = try await connection.answer(Call(method: "DELETE", path: path))
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
     // MARK: Streams
@@ -314,36 +315,36 @@ public struct NodeClient: Sendable {
     }
 
     /// Exports a namespace with its signatures, as lines of JSON.
-    public func signedExport(_ namespace: String) async throws -> AnswerLines {
+    public func signedExport(_ namespace: String) async throws -> ResponseLines {
         try await lines("/v1/export/\(Self.escape(namespace))")
     }
 
     /// The same, for what one partition of the centre holds.
-    public func signedExport(_ namespace: String, partition: String) async throws -> AnswerLines {
+    public func signedExport(_ namespace: String, partition: String) async throws -> ResponseLines {
         var client: NodeClient = self
         client.partition = partition
         return try await client.signedExport(namespace)
     }
 
-    func lines(_ path: String) async throws -> AnswerLines {
-        let call = Call(path: path, headers: [("Accept", "application/x-ndjson")])
-        return AnswerLines(parts: try await connection.parts(call))
+    func lines(_ path: String) async throws -> ResponseLines {
+        let call = APICall(path: path, headers: [("Accept", "application/x-ndjson")])
+        return ResponseLines(parts: try await connection.parts(call))
     }
 
     // MARK: Plumbing
 
     func get<T: Decodable>(_ path: String) async throws -> T {
-        try Self.decode(try await connection.answer(Call(path: path)))
+        try Self.decode(try await connection.perform(APICall(path: path)))
     }
 
     func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws
         -> T
     {
-        try Self.decode(try await connection.answer(Call(method, path, json: body)))
+        try Self.decode(try await connection.perform(APICall(method, path, json: body)))
     }
 
-    static func decode<T: Decodable>(_ answer: Answer) throws -> T {
-        do { return try MeshJSON.decode(T.self, from: Data(answer.body)) } catch {
+    static func decode<T: Decodable>(_ response: APIResponse) throws -> T {
+        do { return try MeshJSON.decode(T.self, from: Data(response.body)) } catch {
             throw ClientError.unexpected("cannot decode the response: \(error)")
         }
     }

@@ -10,8 +10,8 @@ extension NodeClient {
     /// The signed document of a channel's latest release; nil if there is none.
     public func latestRelease(_ channel: String) async throws -> [UInt8]? {
         do {
-            return try await connection.answer(
-                Call(path: "/v1/content/latest/\(Self.escape(channel))")
+            return try await connection.perform(
+                APICall(path: "/v1/content/latest/\(Self.escape(channel))")
             ).body
         } catch let problem as Problem where problem.status == 404 {
             return nil
@@ -22,7 +22,7 @@ extension NodeClient {
     public func release(_ number: String, of channel: String) async throws -> [UInt8]? {
         do {
             let path = "/v1/content/releases/\(Self.escape(channel))/\(Self.escape(number))"
-            return try await connection.answer(Call(path: path)).body
+            return try await connection.perform(APICall(path: path)).body
         } catch let problem as Problem where problem.status == 404 {
             return nil
         }
@@ -31,7 +31,7 @@ extension NodeClient {
     /// An encoded manifest; nil if the node does not have it.
     public func manifest(_ name: String) async throws -> [UInt8]? {
         do {
-            return try await connection.answer(Call(path: "/v1/content/manifests/\(name)")).body
+            return try await connection.perform(APICall(path: "/v1/content/manifests/\(name)")).body
         } catch let problem as Problem where problem.status == 404 {
             return nil
         }
@@ -45,18 +45,19 @@ extension NodeClient {
     }
 
     /// Uploads the concatenated chunks at these indexes of the manifest.
-    public func sendChunks(_ manifest: String, _ places: [Range<Int>], bytes: [UInt8])
+    public func sendChunks(_ manifest: String, _ indexes: [Range<Int>], bytes: [UInt8])
         async throws
     {
-        let list = places.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ".")
+        let list = indexes.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ".")
         let path = "/v1/content/chunks/\(manifest)?places=\(list)"
-        _ = try await connection.answer(octets(path, bytes))
+        _ = try await connection.perform(octets(path, bytes))
     }
 
     /// Downloads the concatenated chunks at these indexes of the manifest.
-    public func chunks(_ manifest: String, _ places: Range<Int>) async throws -> [UInt8] {
-        let path = "/v1/content/chunks/\(manifest)?places=\(places.lowerBound)-\(places.upperBound)"
-        return try await connection.answer(Call(path: path)).body
+    public func chunks(_ manifest: String, _ indexes: Range<Int>) async throws -> [UInt8] {
+        let path =
+            "/v1/content/chunks/\(manifest)?places=\(indexes.lowerBound)-\(indexes.upperBound)"
+        return try await connection.perform(APICall(path: path)).body
     }
 
     /// Completes a publication, which starts the release's distribution.
@@ -81,13 +82,13 @@ extension NodeClient {
         try await post("/v1/content/prune/\(Self.escape(channel))?dry_run=\(dryRun)", [])
     }
 
-    private func octets(_ path: String, _ body: [UInt8]) -> Call {
-        Call(
+    private func octets(_ path: String, _ body: [UInt8]) -> APICall {
+        APICall(
             method: "POST", path: path, headers: [("Content-Type", "application/octet-stream")],
             body: body)
     }
 
     private func post<T: Decodable>(_ path: String, _ body: [UInt8]) async throws -> T {
-        try Self.decode(try await connection.answer(octets(path, body)))
+        try Self.decode(try await connection.perform(octets(path, body)))
     }
 }

@@ -31,7 +31,8 @@ extension NodeClient {
     private func post<T: Decodable>(_ path: String, _ body: [UInt8], as type: String) async throws
         -> T
     {
-        let call = Call(method: "POST", path: path, headers: [("Content-Type", type)], body: body)
-        return try Self.decode(try await connection.answer(call))
+        let call = APICall(
+            method: "POST", path: path, headers: [("Content-Type", type)], body: body)
+        return try Self.decode(try await connection.perform(call))
     }
 }

@@ -14,19 +14,19 @@ extension NodeClient {
     /// The server sends no faster than the pages are consumed.
     public func feed(_ request: FeedRequest) async throws -> FeedPages {
         let call = try Self.call("/v1/changes", request, accepting: "application/x-ndjson")
-        return FeedPages(lines: AnswerLines(parts: try await connection.parts(call)))
+        return FeedPages(lines: ResponseLines(parts: try await connection.parts(call)))
     }
 
     /// Measures what `feed` would send before it has caught up.
     public func backlog(_ request: FeedRequest) async throws -> FeedBacklog {
         let call = try Self.call("/v1/changes/backlog", request, accepting: "application/json")
-        return try Self.decode(try await connection.answer(call))
+        return try Self.decode(try await connection.perform(call))
     }
 
     private static func call(
         _ path: String, _ request: FeedRequest, accepting type: String
-    ) throws -> Call {
-        Call(
+    ) throws -> APICall {
+        APICall(
             method: "POST", path: path,
             headers: [("Content-Type", "application/json"), ("Accept", type)],
             body: Array(try JSONEncoder().encode(request)))
@@ -35,14 +35,14 @@ extension NodeClient {
 
 /// The pages of the change feed. The sequence ends with the connection.
 public struct FeedPages: AsyncSequence, Sendable {
-    let lines: AnswerLines
+    let lines: ResponseLines
 
     /// Starts reading. Call this once.
     public func makeAsyncIterator() -> Iterator { Iterator(lines: lines.makeAsyncIterator()) }
 
     /// Reads the pages.
     public struct Iterator: AsyncIteratorProtocol {
-        var lines: AnswerLines.Iterator
+        var lines: ResponseLines.Iterator
 
         /// Returns the next page, or nil after the last.
         public mutating func next(isolation: isolated (any Actor)?) async throws -> FeedPage? {

@@ -11,9 +11,9 @@ extension NodeClient {
 
     /// Submits a signed change.
     package func submit(fleetChange document: [UInt8]) async throws -> FleetChangeStoredView {
-        let call = Call(
+        let call = APICall(
             method: "POST", path: "/v1/fleet-changes",
             headers: [("Content-Type", "application/octet-stream")], body: document)
-        return try Self.decode(try await connection.answer(call))
+        return try Self.decode(try await connection.perform(call))
     }
 }

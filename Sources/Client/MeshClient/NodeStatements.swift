@@ -15,7 +15,7 @@ extension NodeClient {
     ) async throws -> [UInt8] {
         let path = Self.path(ofStatement: name, values)
         let type = asCSV ? "text/csv" : "application/json"
-        return try await connection.answer(Call(path: path, headers: [("Accept", type)])).body
+        return try await connection.perform(APICall(path: path, headers: [("Accept", type)])).body
     }
 
     static func path(ofStatement name: String, _ values: [(String, String)]) -> String {
@@ -40,7 +40,7 @@ extension NodeClient {
 
     /// The JSON Schema that a namespace's values must match.
     public func schema(of namespace: String) async throws -> [UInt8] {
-        try await connection.answer(Call(path: "/v1/schemas/\(Self.escape(namespace))")).body
+        try await connection.perform(APICall(path: "/v1/schemas/\(Self.escape(namespace))")).body
     }
 
     /// Sets a namespace's JSON Schema. The node must be central.
@@ -54,10 +54,10 @@ extension NodeClient {
     }
 
     private func put(_ path: String, _ body: some Sequence<UInt8>) async throws {
-        _ = try await connection.answer(Call("PUT", path, json: Array(body)))
+        _ = try await connection.perform(APICall("PUT", path, json: Array(body)))
     }
 
     private func delete(_ path: String) async throws {
-        _ = try await connection.answer(Call(method: "DELETE", path: path))
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 }

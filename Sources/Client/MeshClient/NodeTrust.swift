@@ -45,8 +45,8 @@ extension NodeClient {
     /// - Parameter host: the address from which it connects; required if there are several.
     public func unlock(_ subject: String, from host: String? = nil) async throws -> UnlockView {
         let query = host.map { "?from=\(Self.escape($0))" } ?? ""
-        let call = Call(method: "POST", path: "/v1/unlock/\(Self.escape(subject))\(query)")
-        return try Self.decode(try await connection.answer(call))
+        let call = APICall(method: "POST", path: "/v1/unlock/\(Self.escape(subject))\(query)")
+        return try Self.decode(try await connection.perform(call))
     }
 
     /// The node's current root document.
@@ -59,12 +59,12 @@ extension NodeClient {
     }
 
     /// Submits a new version of the root document.
-    public func bring(root document: [UInt8]) async throws -> RootView {
+    public func submit(root document: [UInt8]) async throws -> RootView {
         try await submit(document, "PUT", to: "/v1/root")
     }
 
     /// Submits a rotation of the mesh secret. Needs the admin socket.
-    public func bring(secret document: [UInt8]) async throws -> SecretView {
+    public func submit(secret document: [UInt8]) async throws -> SecretView {
         try await submit(document, "PUT", to: "/v1/secret")
     }
 
@@ -72,7 +72,7 @@ extension NodeClient {
         _ document: [UInt8], _ method: String, to path: String, with extra: [(String, String)] = []
     ) async throws -> View {
         let fields: [(String, String)] = extra + [("Content-Type", "application/octet-stream")]
-        let call = Call(method: method, path: path, headers: fields, body: document)
-        return try Self.decode(try await connection.answer(call))
+        let call = APICall(method: method, path: path, headers: fields, body: document)
+        return try Self.decode(try await connection.perform(call))
     }
 }

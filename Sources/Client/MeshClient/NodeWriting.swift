@@ -43,7 +43,8 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PUT", Call.target(namespace, key, site: options.site), body: body, type: contentType,
+            "PUT", APICall.target(namespace, key, site: options.site), body: body,
+            type: contentType,
             options: options)
     }
 
@@ -65,7 +66,7 @@ extension NodeClient {
         _ namespace: String, _ key: String, options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "DELETE", Call.target(namespace, key, site: options.site), body: [], type: nil,
+            "DELETE", APICall.target(namespace, key, site: options.site), body: [], type: nil,
             options: options)
     }
 
@@ -80,9 +81,9 @@ extension NodeClient {
         var options = options
         // Under a new key, a retry would count twice. Without one, it is refused.
         if options.idempotencyKey == nil, !options.isRetry {
-            options.idempotencyKey = requestName ?? UUID().uuidString
+            options.idempotencyKey = defaultKey ?? UUID().uuidString
         }
-        let path: String = Call.target(namespace, key + "/increment", site: options.site)
+        let path: String = APICall.target(namespace, key + "/increment", site: options.site)
         return try await write(
             "POST", path,
             body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
@@ -95,7 +96,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PATCH", Call.target(namespace, key, site: options.site), body: patch,
+            "PATCH", APICall.target(namespace, key, site: options.site), body: patch,
             type: "application/merge-patch+json", options: options)
     }
 
@@ -103,16 +104,16 @@ extension NodeClient {
         _ method: String, _ path: String, body: [UInt8], type: String?,
         options: WriteOptions
     ) async throws -> WriteView {
-        var call = Call(method: method, path: path, body: body)
+        var call = APICall(method: method, path: path, body: body)
         if let type { call.headers.append(("Content-Type", type)) }
         return try await write(call, options: options)
     }
 
-    func write(_ call: Call, options: WriteOptions) async throws -> WriteView {
-        var call: Call = call
-        let key: String? = options.isRetry ? connection.attempts?.repeatedKey : requestName
+    func write(_ call: APICall, options: WriteOptions) async throws -> WriteView {
+        var call: APICall = call
+        let key: String? = options.isRetry ? connection.attempts?.repeatedKey : defaultKey
         try call.apply(options, defaultKey: key)
-        return try Self.decode(try await connection.answer(call))
+        return try Self.decode(try await connection.perform(call))
     }
 
     /// Writes a batch atomically.
@@ -140,14 +141,14 @@ extension NodeClient {
 
     /// Without an idempotency key, the server stores nothing to recognise a retry.
     package func batch(json: [UInt8], optionalKey: String?) async throws {
-        var call = Call(method: "POST", path: "/v1/batch", body: json)
+        var call = APICall(method: "POST", path: "/v1/batch", body: json)
         call.headers = [("Content-Type", "application/json"), ("Prefer", "return=minimal")]
         if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
-        _ = try await connection.answer(call)
+        _ = try await connection.perform(call)
     }
 }
 
-extension Call {
+extension APICall {
     /// Adds the parameters and headers of a write.
     fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) throws
     {

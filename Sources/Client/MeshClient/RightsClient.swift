@@ -30,15 +30,15 @@ public struct RightsClient: Sendable {
     ///
     /// Whatever was sold after its backup or copy was made can be sold again.
     public func resume() async throws -> SiteRightsView {
-        let call = Call(method: "POST", path: "/v1/rights-resumption")
-        return try NodeClient.decode(try await node.connection.answer(call))
+        let call = APICall(method: "POST", path: "/v1/rights-resumption")
+        return try NodeClient.decode(try await node.connection.perform(call))
     }
 
     /// Lets the site sell the share of a server that is switched off.
     ///
     /// Stock is sold twice if that server is running, or made sales that no neighbour has.
     public func release(_ server: String) async throws -> SiteRightsView {
-        let call = Call(method: "POST", path: "/v1/rights-releases/\(NodeClient.escape(server))")
-        return try NodeClient.decode(try await node.connection.answer(call))
+        let call = APICall(method: "POST", path: "/v1/rights-releases/\(NodeClient.escape(server))")
+        return try NodeClient.decode(try await node.connection.perform(call))
     }
 }

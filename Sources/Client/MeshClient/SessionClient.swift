@@ -24,6 +24,6 @@ package struct SessionClient: Sendable {
 
     package func revoke(_ name: String, site: String?) async throws {
         let path: String = "/v1/pairings/\(NodeClient.escape(name))" + NodeClient.site(site)
-        _ = try await node.connection.answer(Call(method: "DELETE", path: path))
+        _ = try await node.connection.perform(APICall(method: "DELETE", path: path))
     }
 }

@@ -15,14 +15,14 @@ public import MeshAPI
 /// attempts of a write share one idempotency key, so the write takes effect once.
 public actor SiteClient {
     /// The default time to wait for one server before trying the next.
-    private static let patience = Duration.seconds(3)
+    private static let timeout = Duration.seconds(3)
     /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
-    private static let silence = Duration.seconds(40)
+    private static let feedTimeout = Duration.seconds(40)
     /// How often the list of servers is refreshed.
-    private static let interval = Duration.seconds(30)
+    private static let refreshInterval = Duration.seconds(30)
     private static let serversMax = 64
 
-    private let patience: Duration
+    private let timeout: Duration
     private let token: String?
     private let authority: String?
     private let pool = ConnectionPool()
@@ -30,7 +30,7 @@ public actor SiteClient {
     private let isEncrypted: Bool
     /// In order of preference.
     private var urls: [String]
-    private var looked: ContinuousClock.Instant?
+    private var lastRefresh: ContinuousClock.Instant?
 
     /// Creates a client without connecting.
     ///
@@ -40,11 +40,11 @@ public actor SiteClient {
     ///   - authority: a PEM file of trusted CAs; nil uses the system's.
     /// - Throws: `ClientError.badURL`.
     public init(_ urls: [String], token: String?, authority: String? = nil) throws {
-        try self.init(urls, token: token, authority: authority, patience: Self.patience)
+        try self.init(urls, token: token, authority: authority, timeout: Self.timeout)
     }
 
     /// The same, with the time for which one server may be silent before the next is tried.
-    public init(_ urls: [String], token: String?, authority: String? = nil, patience: Duration)
+    public init(_ urls: [String], token: String?, authority: String? = nil, timeout: Duration)
         throws
     {
         if let wrong = urls.first(where: { Endpoint(url: $0, token: nil) == nil }) {
@@ -52,7 +52,7 @@ public actor SiteClient {
         }
         precondition(!urls.isEmpty, "at least one URL is required")
         (self.urls, self.token, self.authority) = (urls, token, authority)
-        self.patience = patience
+        self.timeout = timeout
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
 
@@ -69,7 +69,7 @@ public actor SiteClient {
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
         try await run(
-            WriteAttempts(), within: limit, judge: { Verdict($0) }, work)
+            WriteAttempts(), within: limit, classify: { RetryAdvice($0) }, work)
     }
 
     /// Makes one write or batch with failover, and distinguishes a refusal from an unknown outcome.
@@ -88,9 +88,10 @@ public actor SiteClient {
         do {
             return try await run(
                 attempts, within: limit,
-                judge: { $0 is Problem && isInDoubt($0) ? Verdict.later : Verdict($0) }, work)
+                classify: { $0 is Problem && isInDoubt($0) ? RetryAdvice.later : RetryAdvice($0) },
+                work)
         } catch {
-            guard isInDoubt(error) || (attempts.isUndecided && Verdict(error) == .later) else {
+            guard isInDoubt(error) || (attempts.isUndecided && RetryAdvice(error) == .later) else {
                 throw error
             }
             throw OutcomeUnknown(idempotencyKey: attempts.key, cause: error)
@@ -98,49 +99,49 @@ public actor SiteClient {
     }
 
     private func run<Answer: Sendable>(
-        _ attempts: WriteAttempts, within limit: Duration, judge: (any Error) -> Verdict,
+        _ attempts: WriteAttempts, within limit: Duration, classify: (any Error) -> RetryAdvice,
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
-        let end = ContinuousClock.now + limit
-        let name: String = attempts.key
+        let deadline = ContinuousClock.now + limit
+        let key: String = attempts.key
         var pause = Duration.milliseconds(50)
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
-            var mayChange = false
+            var isRetryable = false
             // An older release's refusal is final unless another server may yet accept the request.
             var outdated: Problem?
             var mayBeOverruled: Bool = false
-            for url in urls where ContinuousClock.now < end {
+            for url in urls where ContinuousClock.now < deadline {
                 // Use at most half of the remaining time, so that a dead host cannot consume it
                 // all.
-                let patience = min(self.patience, (end - ContinuousClock.now) / 2)
-                guard let client = client(url, patience, name: name, attempts: attempts) else {
+                let timeout = min(self.timeout, (deadline - ContinuousClock.now) / 2)
+                guard let client = client(url, timeout, key: key, attempts: attempts) else {
                     continue
                 }
                 do {
-                    let answer = try await work(client)
-                    answered(url)
-                    return answer
+                    let response = try await work(client)
+                    promote(url)
+                    return response
                 } catch {
-                    let verdict = judge(error)
-                    if verdict == .final, let problem = error as? Problem, problem.mayBeOutdated {
+                    let advice = classify(error)
+                    if advice == .final, let problem = error as? Problem, problem.mayBeOutdated {
                         outdated = problem
                         continue
                     }
-                    if verdict == .later, error is Problem || attempts.mayHaveLanded {
+                    if advice == .later, error is Problem || attempts.mayHaveLanded {
                         mayBeOverruled = true
                     }
-                    if verdict == .final {
-                        if error is Problem { answered(url) }
+                    if advice == .final {
+                        if error is Problem { promote(url) }
                         throw error
                     }
-                    mayChange = mayChange || verdict == .later
+                    isRetryable = isRetryable || advice == .later
                     failure = error
-                    passOver(url)
+                    demote(url)
                 }
             }
             if let outdated, !mayBeOverruled { throw outdated }
-            guard mayChange, ContinuousClock.now + pause < end else { throw failure }
+            guard isRetryable, ContinuousClock.now + pause < deadline else { throw failure }
             try await Task.sleep(for: pause)
             pause = min(pause * 2, .seconds(1))
         }
@@ -159,7 +160,7 @@ public actor SiteClient {
     }
 
     /// Whether and where a failed request is worth retrying.
-    enum Verdict {
+    enum RetryAdvice {
         /// Every server would refuse it.
         case final
         /// Another server may already have what this one lacks, such as a token or a namespace.
@@ -187,21 +188,21 @@ public actor SiteClient {
     }
 
     /// Probes and discovery follow a longer timeout, as for a slow link, but not a shorter one.
-    private var backgroundPatience: Duration { max(patience, Self.patience) }
+    private var backgroundTimeout: Duration { max(timeout, Self.timeout) }
 
     /// The preferred server, with a client whose timeout suits a feed.
-    func first() -> (url: String, client: NodeClient)? {
+    func preferred() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
-            self.client(url, Self.silence, name: nil).map { (url, $0) }
+            self.client(url, Self.feedTimeout, key: nil).map { (url, $0) }
         }.first
     }
 
     /// The same, with a probe that ends the feed soon after the server has stopped responding.
-    func firstWithProbe() -> (url: String, client: NodeClient)? {
-        guard var server = first(), let prober = client(server.url, backgroundPatience, name: nil)
+    func preferredWithProbe() -> (url: String, client: NodeClient)? {
+        guard var server = preferred(), let prober = client(server.url, backgroundTimeout, key: nil)
         else { return nil }
-        server.client.connection.probe = Exchange.Probe(interval: backgroundPatience) {
-            do { _ = try await prober.connection.answer(Call(path: "/healthz")) } catch {
+        server.client.connection.probe = Exchange.Probe(interval: backgroundTimeout) {
+            do { _ = try await prober.connection.perform(APICall(path: "/healthz")) } catch {
                 return error is Problem
             }
             return true
@@ -210,29 +211,29 @@ public actor SiteClient {
     }
 
     /// Moves a server to the end of the order of preference.
-    func passOver(_ url: String) {
-        guard let place = urls.firstIndex(of: url) else { return }
-        urls.append(urls.remove(at: place))
+    func demote(_ url: String) {
+        guard let index = urls.firstIndex(of: url) else { return }
+        urls.append(urls.remove(at: index))
     }
 
     private func client(
-        _ url: String, _ patience: Duration, name: String?, attempts: WriteAttempts? = nil
+        _ url: String, _ timeout: Duration, key: String?, attempts: WriteAttempts? = nil
     ) -> NodeClient? {
         Endpoint(url: url, token: token, authority: authority).map {
-            NodeClient($0, patience: patience, requestName: name, pool, attempts: attempts)
+            NodeClient($0, timeout: timeout, defaultKey: key, pool, attempts: attempts)
         }
     }
 
     /// Makes a server the preferred one, and refreshes the list of servers if that is due.
-    func answered(_ url: String) {
-        if let place = urls.firstIndex(of: url) { urls.insert(urls.remove(at: place), at: 0) }
-        if let looked, ContinuousClock.now < looked + Self.interval { return }
-        looked = ContinuousClock.now
-        guard let client = client(url, backgroundPatience, name: nil) else { return }
+    func promote(_ url: String) {
+        if let index = urls.firstIndex(of: url) { urls.insert(urls.remove(at: index), at: 0) }
+        if let lastRefresh, ContinuousClock.now < lastRefresh + Self.refreshInterval { return }
+        lastRefresh = ContinuousClock.now
+        guard let client = client(url, backgroundTimeout, key: nil) else { return }
         Task {
             guard let found = try? await client.servers() else {
                 // Failover depends on the list, so try again after the next success.
-                return looked = nil
+                return lastRefresh = nil
             }
             learn(found)
         }

@@ -17,14 +17,14 @@ public struct SiteFeed: AsyncSequence, Sendable {
     public struct Iterator: AsyncIteratorProtocol {
         /// How long to retry refusals, because other servers may still be catching up to the
         /// cursor.
-        private static let patience = Duration.seconds(10)
+        private static let refusalTimeout = Duration.seconds(10)
 
         private let site: SiteClient
         private let namespace: String?
         /// The last checkpoint, from which the next server resumes.
         private var cursor: String?
         private var server: (url: String, lines: FeedLines.Iterator)?
-        private var refused: ContinuousClock.Instant?
+        private var firstRefusal: ContinuousClock.Instant?
 
         init(site: SiteClient, namespace: String?, cursor: String?) {
             (self.site, self.namespace, self.cursor) = (site, namespace, cursor)
@@ -38,38 +38,38 @@ public struct SiteFeed: AsyncSequence, Sendable {
             while true {
                 do {
                     if let line = try await line(isolation) {
-                        refused = nil
-                        if case .checkpoint(let place) = line {
-                            cursor = place
+                        firstRefusal = nil
+                        if case .checkpoint(let checkpoint) = line {
+                            cursor = checkpoint
                             // A feed can last for months, so keep the list of servers fresh.
-                            if let url = server?.url { await site.answered(url) }
+                            if let url = server?.url { await site.promote(url) }
                         }
                         return line
                     }
                 } catch {
-                    switch SiteClient.Verdict(error) {
+                    switch SiteClient.RetryAdvice(error) {
                     case .final: throw error
                     case .later: break
                     case .elsewhere:
-                        let first = refused ?? ContinuousClock.now
-                        refused = first
-                        guard ContinuousClock.now < first + Self.patience else { throw error }
+                        let first = firstRefusal ?? ContinuousClock.now
+                        firstRefusal = first
+                        guard ContinuousClock.now < first + Self.refusalTimeout else { throw error }
                     }
                 }
-                if let url = server?.url { await site.passOver(url) }
+                if let url = server?.url { await site.demote(url) }
                 server = nil
                 try await Task.sleep(for: .milliseconds(200))
             }
         }
 
         private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
-            if server == nil, let (url, client) = await site.firstWithProbe() {
+            if server == nil, let (url, client) = await site.preferredWithProbe() {
                 // Demote the server in advance. Its first line promotes it again.
-                await site.passOver(url)
+                await site.demote(url)
                 let lines = try await client.changes(since: cursor, namespace: namespace)
                 var iterator = lines.makeAsyncIterator()
                 guard let line = try await iterator.next(isolation: isolation) else { return nil }
-                await site.answered(url)
+                await site.promote(url)
                 server = (url, iterator)
                 return line
             }

@@ -8,14 +8,14 @@ extension SiteClient {
     package nonisolated func follow(
         _ request: FeedRequest, each: (FeedPage) async throws -> Void
     ) async throws -> Never {
-        guard let (url, client) = await first() else {
+        guard let (url, client) = await preferred() else {
             throw ClientError.unreachable("no server is known")
         }
         do {
             for try await page in try await client.feed(request) { try await each(page) }
             throw ClientError.unreachable("the server ended the feed")
         } catch {
-            if !Task.isCancelled { await passOver(url) }
+            if !Task.isCancelled { await demote(url) }
             throw error
         }
     }

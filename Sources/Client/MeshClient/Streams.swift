@@ -11,13 +11,13 @@ internal import Synchronization
 #endif
 
 /// Applies backpressure: it stops reading from a connection while the consumer is behind.
-final class Flow: Sendable {
+final class ReadThrottle: Sendable {
     /// Reading pauses while more than this is buffered.
     private static let bytesMax = 1 << 20
 
     private struct State {
         var channel: (any Channel)?
-        var waiting = 0
+        var buffered = 0
         var isOpen = true
     }
 
@@ -29,22 +29,22 @@ final class Flow: Sendable {
     var isOpen: Bool { state.withLock(\.isOpen) }
 
     /// Call this on the channel's event loop.
-    func came(_ count: Int) {
-        state.withLock { $0.waiting += count }
+    func didReceive(_ count: Int) {
+        state.withLock { $0.buffered += count }
         update()
     }
 
-    func took(_ count: Int) {
-        let held = state.withLock { state in
-            state.waiting -= count
+    func didConsume(_ count: Int) {
+        let paused = state.withLock { state in
+            state.buffered -= count
             return state.isOpen ? nil : state.channel
         }
-        held?.eventLoop.execute { self.update() }
+        paused?.eventLoop.execute { self.update() }
     }
 
     private func update() {
         let (channel, isOpen) = state.withLock { state in
-            let isOpen = state.waiting <= Self.bytesMax
+            let isOpen = state.buffered <= Self.bytesMax
             defer { state.isOpen = isOpen }
             return (isOpen == state.isOpen ? nil : state.channel, isOpen)
         }
@@ -53,19 +53,19 @@ final class Flow: Sendable {
 }
 
 /// The head and the body pieces of a streamed response.
-struct AnswerParts: AsyncSequence, Sendable {
+struct ResponseParts: AsyncSequence, Sendable {
     let stream: AsyncThrowingStream<HTTPConnection.Part, any Error>
-    let flow: Flow
+    let throttle: ReadThrottle
     /// A part that was already taken from the stream.
     var first: HTTPConnection.Part?
 
     func makeAsyncIterator() -> Iterator {
-        Iterator(parts: stream.makeAsyncIterator(), flow: flow, first: first)
+        Iterator(parts: stream.makeAsyncIterator(), throttle: throttle, first: first)
     }
 
     struct Iterator: AsyncIteratorProtocol {
         var parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Iterator
-        let flow: Flow
+        let throttle: ReadThrottle
         var first: HTTPConnection.Part?
 
         mutating func next(
@@ -81,28 +81,28 @@ struct AnswerParts: AsyncSequence, Sendable {
                 try Task.checkCancellation()
                 return nil
             }
-            if case .bytes(let bytes) = part { flow.took(bytes.count) }
+            if case .bytes(let bytes) = part { throttle.didConsume(bytes.count) }
             return part
         }
     }
 }
 
 /// The lines of a streamed response.
-public struct AnswerLines: AsyncSequence, Sendable {
-    let parts: AnswerParts
+public struct ResponseLines: AsyncSequence, Sendable {
+    let parts: ResponseParts
 
     /// Starts reading the response.
     public func makeAsyncIterator() -> Iterator { Iterator(parts: parts.makeAsyncIterator()) }
 
     /// Reads the lines.
     public struct Iterator: AsyncIteratorProtocol {
-        var parts: AnswerParts.Iterator
+        var parts: ResponseParts.Iterator
         /// Complete lines that have not been returned yet.
         private var lines: ArraySlice<ArraySlice<UInt8>> = []
         private var rest: [UInt8] = []
         private var failure: Int?
 
-        init(parts: AnswerParts.Iterator) { self.parts = parts }
+        init(parts: ResponseParts.Iterator) { self.parts = parts }
 
         /// Returns the next line without its line feed, or nil after the last.
         public mutating func next(isolation: isolated (any Actor)?) async throws -> [UInt8]? {
@@ -113,7 +113,7 @@ public struct AnswerLines: AsyncSequence, Sendable {
                 case .bytes(let bytes): try take(bytes)
                 case nil:
                     if let failure {
-                        throw Answer(status: failure, headers: [], body: rest).problem
+                        throw APIResponse(status: failure, headers: [], body: rest).problem
                     }
                     defer { rest = [] }
                     return rest.isEmpty ? nil : rest
@@ -136,14 +136,14 @@ public struct AnswerLines: AsyncSequence, Sendable {
 
 /// The changes and checkpoints of one server's feed.
 public struct FeedLines: AsyncSequence, Sendable {
-    let lines: AnswerLines
+    let lines: ResponseLines
 
     /// Starts reading the feed.
     public func makeAsyncIterator() -> Iterator { Iterator(lines: lines.makeAsyncIterator()) }
 
     /// Reads the feed.
     public struct Iterator: AsyncIteratorProtocol {
-        var lines: AnswerLines.Iterator
+        var lines: ResponseLines.Iterator
 
         /// The next change or checkpoint; nil once the connection has ended.
         public mutating func next(isolation: isolated (any Actor)?) async throws -> FeedLine? {

@@ -9,7 +9,7 @@ package enum BackupCipher {
     /// The length of every message but the last, which is shorter.
     static let messageByteCount = 1 << 16
     /// The size of the stream key once `PassphraseBox` has encrypted it.
-    static let sealedKeyByteCount = 110
+    static let wrappedKeyByteCount = 110
 
     /// Encrypts an archive in pieces of any size.
     package struct Encryptor {
@@ -22,7 +22,7 @@ package enum BackupCipher {
             var key: [UInt8] = []
             defer { Sodium.wipe(&key) }
             stream = SecretStream(generating: &key)
-            preamble = try magic + SealedBytes.seal(key, under: passphrase) + stream.header
+            preamble = try magic + PassphraseBox.encrypt(key, under: passphrase) + stream.header
         }
 
         /// Returns the next piece of output.
@@ -45,7 +45,7 @@ package enum BackupCipher {
     /// Decrypts a backup in pieces of any size. It returns only authenticated bytes.
     package struct Decryptor {
         private static let preambleByteCount =
-            magic.count + sealedKeyByteCount + SecretStream.headerByteCount
+            magic.count + wrappedKeyByteCount + SecretStream.headerByteCount
         private static let boxByteCount = messageByteCount + SecretStream.overhead
 
         private let passphrase: [UInt8]
@@ -83,9 +83,9 @@ package enum BackupCipher {
 
         private func open(_ preamble: ArraySlice<UInt8>) throws(BackupError) -> SecretStream {
             guard preamble.starts(with: magic) else { throw .notABackup }
-            let sealedKey = Array(preamble.dropFirst(magic.count).prefix(sealedKeyByteCount))
+            let wrappedKey = Array(preamble.dropFirst(magic.count).prefix(wrappedKeyByteCount))
             var key: [UInt8]
-            do { key = try SealedBytes.open(sealedKey, with: passphrase) } catch {
+            do { key = try PassphraseBox.decrypt(wrappedKey, with: passphrase) } catch {
                 throw .locked("\(error)")
             }
             defer { Sodium.wipe(&key) }

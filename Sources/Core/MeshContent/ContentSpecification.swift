@@ -9,7 +9,7 @@ package enum ContentSpecification {
     package static let statusNamespace = "_status"
     /// The namespace in which the centre writes a heartbeat under the key `time`, from which a site
     /// learns how stale its data may be.
-    package static let freshNamespace = "_fresh"
+    package static let heartbeatNamespace = "_fresh"
     /// The media type of a release's record.
     package static let contentType = "application/vnd.mesh.release"
     /// The limits of one release.
@@ -24,7 +24,7 @@ package enum ContentSpecification {
     package static let messageBytesMax = 1024
     /// The maximum number of stages in a rollout, and of sites named in one stage.
     package static let stagesMax = 8
-    package static let ringNamesMax = 64
+    package static let stageSitesMax = 64
     /// The maximum number of keys that may publish to one channel.
     package static let publishersMax = 16
 
@@ -39,32 +39,32 @@ package enum ContentSpecification {
 /// WAN peers to other sites.
 package struct ContentTuning: Sendable {
     /// The limit on the bytes in flight from one LAN peer.
-    package var nearWindow = 4 << 20
+    package var lanWindow = 4 << 20
     /// The initial limit on the bytes in flight from one WAN peer. It grows while latency is
     /// minimal and shrinks when responses queue, so that content hardly delays the replication of
     /// records.
-    package var farWindow = 320 << 10
-    package var farWindowLeast = 256 << 10
-    package var farWindowMost = 4 << 20
+    package var wanWindow = 320 << 10
+    package var wanWindowMin = 256 << 10
+    package var wanWindowMax = 4 << 20
     /// A link counts as saturated once latency exceeds its minimum by this much.
-    package var queueing = Duration.milliseconds(80)
+    package var queueDelayMax = Duration.milliseconds(80)
     /// The target size of one request.
-    package var requestBytes = 256 << 10
-    package var farRequestBytes = 32 << 10
-    package var requestChunks = 64
+    package var lanRequestBytes = 256 << 10
+    package var wanRequestBytes = 32 << 10
+    package var requestChunksMax = 64
     /// The number of missing chunks among which the rarest is chosen.
-    package var rarestAmong = 256
+    package var candidatesMax = 256
     /// How long to wait for a response before asking another peer.
-    package var patience = Duration.seconds(30)
+    package var timeout = Duration.seconds(30)
     /// The timeout for a WAN peer, as long as its link stalls for no longer than `stallMax`.
-    package var patienceMax = Duration.seconds(1800)
+    package var timeoutMax = Duration.seconds(1800)
     package var stallMax = Duration.seconds(60)
     /// How often newly received chunks are announced to peers.
-    package var tellPause = Duration.milliseconds(100)
+    package var announceInterval = Duration.milliseconds(100)
     /// After this many corrupt responses for a release, the peer is no longer asked for it.
-    package var strikes = 3
+    package var corruptResponsesMax = 3
     /// How long to wait before asking a peer again for data that it did not have.
-    package var lackPause = Duration.seconds(10)
+    package var retryDelay = Duration.seconds(10)
 
     package init() {}
 }

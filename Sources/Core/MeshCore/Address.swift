@@ -41,7 +41,7 @@ public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var bareHost: String { String(Self.withoutBrackets(host)) }
 
     /// Whether the host is an IPv6 address with an interface, valid on one network segment only.
-    public var isOfOneSegment: Bool { host.contains("%") }
+    public var isLinkLocal: Bool { host.contains("%") }
 
     /// `host:port`.
     public var description: String { "\(host):\(port)" }

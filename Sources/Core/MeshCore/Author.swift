@@ -8,23 +8,23 @@ public struct Author: Hashable, Comparable, Sendable {
     /// The node that signs.
     public let node: NodeID
     /// The node's writer generation.
-    public let life: Life
+    public let generation: WriterGeneration
 
     /// Creates an author.
-    public init(node: NodeID, life: Life) {
+    public init(node: NodeID, generation: WriterGeneration) {
         self.node = node
-        self.life = life
+        self.generation = generation
     }
 
     /// Orders by node, then by generation.
     public static func < (lhs: Author, rhs: Author) -> Bool {
-        lhs.node != rhs.node ? lhs.node < rhs.node : lhs.life < rhs.life
+        lhs.node != rhs.node ? lhs.node < rhs.node : lhs.generation < rhs.generation
     }
 }
 
 extension Author: CustomStringConvertible {
     /// Short form for logs: eight digits of the node, then the generation in hexadecimal.
-    public var description: String { "\(node.description.prefix(8)).\(life)" }
+    public var description: String { "\(node.description.prefix(8)).\(generation)" }
 }
 
 /// Identifies one author's log in one scope.

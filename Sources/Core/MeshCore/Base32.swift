@@ -7,25 +7,25 @@ public enum Base32 {
     /// Encodes five bits per character.
     public static func encode(_ bytes: some Sequence<UInt8>) -> String {
         var text: [UInt8] = []
-        var held: UInt32 = 0
+        var buffer: UInt32 = 0
         var bits: UInt32 = 0
         for byte in bytes {
-            held = held << 8 | UInt32(byte)
+            buffer = buffer << 8 | UInt32(byte)
             bits += 8
             while bits >= 5 {
                 bits -= 5
-                text.append(digits[Int(held >> bits & 31)])
+                text.append(digits[Int(buffer >> bits & 31)])
             }
-            held &= (1 << bits) - 1
+            buffer &= (1 << bits) - 1
         }
-        if bits > 0 { text.append(digits[Int(held << (5 - bits) & 31)]) }
+        if bits > 0 { text.append(digits[Int(buffer << (5 - bits) & 31)]) }
         return String(decoding: text, as: UTF8.self)
     }
 
     /// Decodes text in either case; nil for an invalid character or non-zero padding bits.
     public static func decode(_ text: some StringProtocol) -> [UInt8]? {
         var bytes: [UInt8] = []
-        var held: UInt32 = 0
+        var buffer: UInt32 = 0
         var bits: UInt32 = 0
         for character in text.utf8 {
             let value: UInt8
@@ -35,14 +35,14 @@ public enum Base32 {
             case UInt8(ascii: "2")...UInt8(ascii: "7"): value = character - UInt8(ascii: "2") + 26
             default: return nil
             }
-            held = held << 5 | UInt32(value)
+            buffer = buffer << 5 | UInt32(value)
             bits += 5
             if bits >= 8 {
                 bits -= 8
-                bytes.append(UInt8(truncatingIfNeeded: held >> bits))
-                held &= (1 << bits) - 1
+                bytes.append(UInt8(truncatingIfNeeded: buffer >> bits))
+                buffer &= (1 << bits) - 1
             }
         }
-        return held == 0 && bits < 5 ? bytes : nil
+        return buffer == 0 && bits < 5 ? bytes : nil
     }
 }

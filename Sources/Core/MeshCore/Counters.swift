@@ -17,7 +17,7 @@ where Event.RawValue == String {
     }
 
     /// The counts of the events that have occurred, for metrics.
-    package var named: [String: UInt64] {
+    package var byName: [String: UInt64] {
         Dictionary(uniqueKeysWithValues: counts.map { ($0.key.rawValue, $0.value) })
     }
 }

@@ -9,10 +9,10 @@ public struct IPAddress: Hashable, Sendable {
     /// it is malformed. An IPv4-mapped IPv6 address becomes the IPv4 address.
     public init?(_ text: String) {
         let address = text.prefix { $0 != "%" }
-        let read = address.contains(":") ? Self.v6(address) : Self.v4(address)
-        guard let read else { return nil }
+        let parsed = address.contains(":") ? Self.v6(address) : Self.v4(address)
+        guard let parsed else { return nil }
         let mapped: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]
-        bytes = read.starts(with: mapped) ? Array(read.suffix(4)) : read
+        bytes = parsed.starts(with: mapped) ? Array(parsed.suffix(4)) : parsed
     }
 
     private static func v4(_ text: Substring) -> [UInt8]? {
@@ -35,8 +35,8 @@ public struct IPAddress: Hashable, Sendable {
             characters[$0] == ":" && characters[$0 + 1] == ":"
         }
         guard let gap = gaps.first else {
-            let whole = groups(characters[...])
-            return whole?.count == 16 ? whole : nil
+            let parsed = groups(characters[...])
+            return parsed?.count == 16 ? parsed : nil
         }
         guard gaps.count == 1, let head = groups(characters[..<gap], mayEndInV4: false),
             let tail = groups(characters[(gap + 2)...]), head.count + tail.count <= 14
@@ -103,7 +103,7 @@ public struct IPNetwork: Hashable, Sendable {
     }
 
     /// The private, link-local and loopback ranges (RFC 1918, 6598, 3927, 4193, 4291).
-    public static let ofOwnNetworks: [IPNetwork] = [
+    public static let privateNetworks: [IPNetwork] = [
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16",
         "127.0.0.0/8", "fc00::/7", "fe80::/10", "::1/128",
     ].compactMap { IPNetwork($0) }

@@ -95,7 +95,7 @@ public struct Scope: Hashable, Comparable, Sendable {
     }
 
     /// Whether the namespace belongs to the system instead of an application.
-    public var isOfMesh: Bool { namespace.utf8.first == UInt8(ascii: "_") }
+    public var isBuiltIn: Bool { namespace.utf8.first == UInt8(ascii: "_") }
 
     /// Orders by namespace, then audience.
     public static func < (lhs: Scope, rhs: Scope) -> Bool {

@@ -105,7 +105,7 @@ package struct StrictJSON {
     /// The member names seen so far in one object, for detecting duplicates.
     package struct Members {
         fileprivate var names: [ArraySlice<UInt8>] = []
-        fileprivate var many: Set<ArraySlice<UInt8>> = []
+        fileprivate var nameSet: Set<ArraySlice<UInt8>> = []
 
         fileprivate mutating func insert(_ name: ArraySlice<UInt8>) -> Bool {
             // For a few names, a linear search is cheaper than a set.
@@ -115,8 +115,8 @@ package struct StrictJSON {
                 names.append(name)
                 return true
             }
-            if many.isEmpty { many = Set(names) }
-            return many.insert(name).inserted
+            if nameSet.isEmpty { nameSet = Set(names) }
+            return nameSet.insert(name).inserted
         }
     }
 
@@ -134,9 +134,9 @@ package struct StrictJSON {
 
     private mutating func nextName(_ members: inout Members) throws(Failure) -> ArraySlice<UInt8>? {
         skipSpace()
-        if next == UInt8(ascii: "}"), members.names.isEmpty { return closed() }
+        if next == UInt8(ascii: "}"), members.names.isEmpty { return endObject() }
         if !members.names.isEmpty {
-            if next == UInt8(ascii: "}") { return closed() }
+            if next == UInt8(ascii: "}") { return endObject() }
             try expect(UInt8(ascii: ","))
             skipSpace()
         }
@@ -148,7 +148,7 @@ package struct StrictJSON {
         return name
     }
 
-    private mutating func closed() -> ArraySlice<UInt8>? {
+    private mutating func endObject() -> ArraySlice<UInt8>? {
         offset += 1
         depth -= 1
         return nil
@@ -166,7 +166,7 @@ package struct StrictJSON {
 
     /// Whether another element follows.
     package mutating func nextElement(
-        _ elements: inout Elements, atMost most: Int = .max
+        _ elements: inout Elements, atMost countMax: Int = .max
     ) throws(Failure) -> Bool {
         skipSpace()
         if next == UInt8(ascii: "]") {
@@ -176,8 +176,8 @@ package struct StrictJSON {
         }
         if elements.count > 0 { try expect(UInt8(ascii: ",")) }
         elements.count += 1
-        guard elements.count <= most else {
-            throw failure("array has more than \(most) elements")
+        guard elements.count <= countMax else {
+            throw failure("array has more than \(countMax) elements")
         }
         skipSpace()
         if elements.count > 1, next == UInt8(ascii: "]") { throw failure("expected a value") }
@@ -207,14 +207,14 @@ package struct StrictJSON {
     package mutating func isNull() throws(Failure) -> Bool {
         skipSpace()
         guard next == UInt8(ascii: "n") else { return false }
-        try word("null")
+        try literal("null")
         return true
     }
 
     package mutating func bool() throws(Failure) -> Bool {
         skipSpace()
         let isTrue = next == UInt8(ascii: "t")
-        try word(isTrue ? "true" : "false")
+        try literal(isTrue ? "true" : "false")
         return isTrue
     }
 
@@ -241,14 +241,14 @@ package struct StrictJSON {
             var elements = try beginArray()
             while try nextElement(&elements) { try skipValue() }
         case UInt8(ascii: "\""): _ = try stringSlice()
-        case UInt8(ascii: "t"): try word("true")
-        case UInt8(ascii: "f"): try word("false")
-        case UInt8(ascii: "n"): try word("null")
+        case UInt8(ascii: "t"): try literal("true")
+        case UInt8(ascii: "f"): try literal("false")
+        case UInt8(ascii: "n"): try literal("null")
         default: try number()
         }
     }
 
-    private mutating func word(_ text: StaticString) throws(Failure) {
+    private mutating func literal(_ text: StaticString) throws(Failure) {
         for index in 0..<text.utf8CodeUnitCount { try expect(text.utf8Start[index]) }
     }
 
@@ -320,8 +320,10 @@ package struct StrictJSON {
     private mutating func number() throws(Failure) {
         let start = offset
         if next == UInt8(ascii: "-") { offset += 1 }
-        let whole = digits()
-        guard whole > 0, whole == 1 || bytes[offset - whole] != UInt8(ascii: "0") else {
+        let integerDigits = digits()
+        guard integerDigits > 0,
+            integerDigits == 1 || bytes[offset - integerDigits] != UInt8(ascii: "0")
+        else {
             throw failure("expected a value")
         }
         if next == UInt8(ascii: ".") {
@@ -332,7 +334,7 @@ package struct StrictJSON {
             offset += 1
             if next == UInt8(ascii: "+") || next == UInt8(ascii: "-") { offset += 1 }
             guard digits() > 0 else { throw failure("malformed number") }
-        } else if whole <= 308 {
+        } else if integerDigits <= 308 {
             return  // A double holds anything below 1e308.
         }
         let text = String(decoding: bytes[start..<offset], as: UTF8.self)

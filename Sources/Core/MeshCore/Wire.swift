@@ -51,10 +51,10 @@ public struct WireReader {
     }
 
     /// Two bytes, little endian.
-    public mutating func u16() throws(WireError) -> UInt16 { UInt16(try little(2)) }
+    public mutating func u16() throws(WireError) -> UInt16 { UInt16(try littleEndian(2)) }
 
     /// Four bytes, little endian.
-    public mutating func u32() throws(WireError) -> UInt32 { UInt32(try little(4)) }
+    public mutating func u32() throws(WireError) -> UInt32 { UInt32(try littleEndian(4)) }
 
     /// Eight bytes, little endian.
     public mutating func u64() throws(WireError) -> UInt64 {
@@ -67,7 +67,7 @@ public struct WireReader {
             })
     }
 
-    private mutating func little(_ count: Int) throws(WireError) -> UInt64 {
+    private mutating func littleEndian(_ count: Int) throws(WireError) -> UInt64 {
         guard count <= left else { throw .truncated(wanted: count, left: left) }
         var value: UInt64 = 0
         for index in 0..<count { value |= UInt64(bytes[offset + index]) << (8 * UInt64(index)) }
@@ -144,7 +144,7 @@ public struct WireReader {
 
     /// An author: the node ID, then the writer generation.
     public mutating func author() throws(WireError) -> Author {
-        Author(node: try bytes32(), life: Life(try u64()))
+        Author(node: try bytes32(), generation: WriterGeneration(try u64()))
     }
 
     /// A sequence number from 1 to `Dot.sequenceMax`, or from 0 if `orZero` is true.
@@ -199,15 +199,15 @@ public struct WireWriter {
     public mutating func u8(_ value: UInt8) { bytes.append(value) }
 
     /// Two bytes, little endian.
-    public mutating func u16(_ value: UInt16) { little(UInt64(value), 2) }
+    public mutating func u16(_ value: UInt16) { littleEndian(UInt64(value), 2) }
 
     /// Four bytes, little endian.
-    public mutating func u32(_ value: UInt32) { little(UInt64(value), 4) }
+    public mutating func u32(_ value: UInt32) { littleEndian(UInt64(value), 4) }
 
     /// Eight bytes, little endian.
-    public mutating func u64(_ value: UInt64) { little(value, 8) }
+    public mutating func u64(_ value: UInt64) { littleEndian(value, 8) }
 
-    private mutating func little(_ value: UInt64, _ count: Int) {
+    private mutating func littleEndian(_ value: UInt64, _ count: Int) {
         withUnsafeBytes(of: value.littleEndian) {
             bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<count]))
         }
@@ -254,7 +254,7 @@ public struct WireWriter {
     /// An author: the node ID, then the writer generation.
     public mutating func author(_ value: Author) {
         append(value.node)
-        u64(value.life.value)
+        u64(value.generation.value)
     }
 
     /// An audience: kind, then name.

@@ -6,7 +6,7 @@
 /// it never reuses a sequence number. The value is random and only has to be unique: no rule ranks
 /// generations, so none depends on a clock. A generation's first commit in each scope records what
 /// it knows of the node's earlier generations.
-public struct Life: Hashable, Comparable, Sendable {
+public struct WriterGeneration: Hashable, Comparable, Sendable {
     /// The number that identifies the generation.
     public let value: UInt64
 
@@ -14,22 +14,24 @@ public struct Life: Hashable, Comparable, Sendable {
     public init(_ value: UInt64) { self.value = value }
 
     /// Creates a writable generation from random bits. It is never a summary.
-    public init(drawn bits: UInt64) { value = Life(bits).isSeal ? ~bits : bits }
+    public init(random bits: UInt64) { value = WriterGeneration(bits).isSummary ? ~bits : bits }
 
     /// Creates a summary generation from the lower 48 bits of `bits`.
-    public init(sealing bits: UInt64) { value = bits | Self.firstSeal.value }
+    public init(summary bits: UInt64) { value = bits | Self.firstSummary.value }
 
     /// Values from this one upwards are reserved for summaries.
-    public static let firstSeal = Life(0xffff << 48)
+    public static let firstSummary = WriterGeneration(0xffff << 48)
 
     /// Whether it has no records and only lists earlier generations, so their logs can be dropped.
-    public var isSeal: Bool { self >= Self.firstSeal }
+    public var isSummary: Bool { self >= Self.firstSummary }
 
     /// Orders by value, which gives lists a canonical encoding. The order is not chronological.
-    public static func < (lhs: Life, rhs: Life) -> Bool { lhs.value < rhs.value }
+    public static func < (lhs: WriterGeneration, rhs: WriterGeneration) -> Bool {
+        lhs.value < rhs.value
+    }
 }
 
-extension Life: CustomStringConvertible {
+extension WriterGeneration: CustomStringConvertible {
     /// The value in hexadecimal.
     public var description: String { String(value, radix: 16) }
 }

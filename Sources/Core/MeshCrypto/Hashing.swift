@@ -51,7 +51,7 @@ package struct Salt: Hashable, Sendable {
     }
 
     /// The first six bytes of the keyed hash, as a number.
-    package func short(_ digest: Digest) -> UInt64 {
+    package func shortHash(_ digest: Digest) -> UInt64 {
         var out: (UInt64, UInt64) = (0, 0)
         digest.withUnsafeBytes { message in
             withUnsafeMutableBytes(of: &out) { raw in

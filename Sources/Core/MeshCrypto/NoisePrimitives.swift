@@ -33,7 +33,7 @@ package enum ChaChaPoly {
     package static let tagByteCount = 16
 
     /// Encrypts and authenticates.
-    package static func seal(
+    package static func encrypt(
         _ plain: [UInt8], key: Bytes32, counter: UInt64, authenticating data: [UInt8]
     ) -> [UInt8] {
         var out = [UInt8](repeating: 0, count: plain.count + tagByteCount)
@@ -45,14 +45,14 @@ package enum ChaChaPoly {
     }
 
     /// Returns nil if authentication fails.
-    package static func open(
-        _ sealed: [UInt8], key: Bytes32, counter: UInt64, authenticating data: [UInt8]
+    package static func decrypt(
+        _ ciphertext: [UInt8], key: Bytes32, counter: UInt64, authenticating data: [UInt8]
     ) -> [UInt8]? {
-        guard sealed.count >= tagByteCount else { return nil }
-        var out = [UInt8](repeating: 0, count: sealed.count - tagByteCount)
+        guard ciphertext.count >= tagByteCount else { return nil }
+        var out = [UInt8](repeating: 0, count: ciphertext.count - tagByteCount)
         var length: UInt64 = 0
         let status = crypto_aead_chacha20poly1305_ietf_decrypt(
-            &out, &length, nil, sealed, UInt64(sealed.count), data, UInt64(data.count),
+            &out, &length, nil, ciphertext, UInt64(ciphertext.count), data, UInt64(data.count),
             nonce(counter), key.array)
         return status == 0 ? out : nil
     }

@@ -8,7 +8,7 @@ internal import MeshCore
 /// Argon2id derives the key (RFC 9106; `crypto_pwhash`) and XSalsa20-Poly1305 encrypts
 /// (`crypto_secretbox`). The format is `mesh-sealed-1` and a line feed, u32 passes, u32 KiB of
 /// memory, a 16-byte salt, a 24-byte nonce, and then the authenticated ciphertext.
-package enum SealedBytes {
+package enum PassphraseBox {
     /// The Argon2id parameters, which set the cost of each guess at the passphrase.
     package struct Cost: Sendable {
         let passes: UInt32
@@ -20,7 +20,7 @@ package enum SealedBytes {
 
     package static let passphraseBytesMin = 8
     /// The file is untrusted, so the work that it can demand is limited.
-    private static let most = Cost(passes: 16, kibibytes: 1 << 20)
+    private static let costMax = Cost(passes: 16, kibibytes: 1 << 20)
 
     private static let magic = Array("mesh-sealed-1\n".utf8)
     private static let saltByteCount = 16
@@ -28,12 +28,12 @@ package enum SealedBytes {
     private static let tagByteCount = 16
 
     /// Whether the bytes start with this format's magic string.
-    package static func isSealed(_ bytes: [UInt8]) -> Bool { bytes.starts(with: magic) }
+    package static func isEncrypted(_ bytes: [UInt8]) -> Bool { bytes.starts(with: magic) }
 
     /// - Throws: `noMemory` if the machine has too little memory for `cost`.
-    package static func seal(
+    package static func encrypt(
         _ secret: [UInt8], under passphrase: [UInt8], cost: Cost = .moderate
-    ) throws(SealError) -> [UInt8] {
+    ) throws(PassphraseError) -> [UInt8] {
         let (salt, nonce) = (Sodium.random(saltByteCount), Sodium.random(nonceByteCount))
         var writer = WireWriter()
         writer.append(magic)
@@ -50,9 +50,9 @@ package enum SealedBytes {
         return writer.bytes + box
     }
 
-    package static func open(
+    package static func decrypt(
         _ bytes: [UInt8], with passphrase: [UInt8]
-    ) throws(SealError) -> [UInt8] {
+    ) throws(PassphraseError) -> [UInt8] {
         let (cost, salt, nonce, box): (Cost, [UInt8], [UInt8], [UInt8])
         do throws(WireError) {
             var reader = WireReader(bytes)
@@ -65,8 +65,8 @@ package enum SealedBytes {
         guard box.count >= tagByteCount, cost.passes >= 1, cost.kibibytes >= 8 else {
             throw .malformed
         }
-        guard cost.passes <= most.passes, cost.kibibytes <= most.kibibytes else {
-            throw .tooDear
+        guard cost.passes <= costMax.passes, cost.kibibytes <= costMax.kibibytes else {
+            throw .costTooHigh
         }
         var secret = [UInt8](repeating: 0, count: box.count - tagByteCount)
         var key = try key(passphrase, salt, cost: cost)
@@ -79,7 +79,7 @@ package enum SealedBytes {
 
     private static func key(
         _ passphrase: [UInt8], _ salt: [UInt8], cost: Cost
-    ) throws(SealError) -> [UInt8] {
+    ) throws(PassphraseError) -> [UInt8] {
         var key = [UInt8](repeating: 0, count: 32)
         let code = crypto_pwhash(
             &key, 32, passphrase.map { CChar(bitPattern: $0) }, UInt64(passphrase.count), salt,
@@ -90,21 +90,22 @@ package enum SealedBytes {
 }
 
 /// Why a secret could not be encrypted or decrypted.
-package enum SealError: Error, Hashable {
+package enum PassphraseError: Error, Hashable {
     /// The bytes are truncated or in another format.
     case malformed
     /// The file demands more time or memory than the limit.
-    case tooDear
+    case costTooHigh
     /// The passphrase is wrong, or the bytes were modified.
     case wrongPassphrase
     case noMemory
 }
 
-extension SealError: CustomStringConvertible {
+extension PassphraseError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .malformed: "the encrypted file is truncated or malformed"
-        case .tooDear: "its key derivation parameters need more memory or time than meshctl allows"
+        case .costTooHigh:
+            "its key derivation parameters need more memory or time than meshctl allows"
         case .wrongPassphrase: "the passphrase is wrong, or the file is corrupt"
         case .noMemory: "out of memory: key derivation needs 256 MiB"
         }

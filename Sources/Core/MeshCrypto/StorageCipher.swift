@@ -8,7 +8,7 @@ package import MeshCore
 /// Each value becomes a box: the version byte 1, a random 24-byte nonce, the XChaCha20-Poly1305
 /// ciphertext and a 16-byte tag. `crypto_secretstream` would not do, because rows are read and
 /// deleted individually, in any order.
-package final class StorageSeal: Sendable {
+package final class StorageCipher: Sendable {
     private static let version: UInt8 = 1
     private static let nonceByteCount = 24
     private static let tagByteCount = 16
@@ -17,16 +17,16 @@ package final class StorageSeal: Sendable {
 
     private let locked: LockedBytes
     /// Identifies the key without revealing it.
-    package let name: Digest
+    package let keyID: Digest
 
     package init(_ key: Bytes32) {
         locked = LockedBytes(count: 32, isGuarded: true) { target in
-            for (place, byte) in key.array.enumerated() { target[place] = byte }
+            for (index, byte) in key.array.enumerated() { target[index] = byte }
         }
-        name = Self.name(of: key)
+        keyID = Self.keyID(of: key)
     }
 
-    package static func name(of key: Bytes32) -> Digest {
+    package static func keyID(of key: Bytes32) -> Digest {
         Blake2b.hash(Array("MESH1 storage".utf8) + key.array)
     }
 
@@ -35,12 +35,12 @@ package final class StorageSeal: Sendable {
         locked.withBytes { Bytes32(Array(UnsafeBufferPointer(start: $0, count: 32))) } ?? .zero
     }
 
-    package func seal(_ bytes: [UInt8]) -> [UInt8] {
+    package func encrypt(_ bytes: [UInt8]) -> [UInt8] {
         let nonce = Sodium.random(Self.nonceByteCount)
         let head = 1 + Self.nonceByteCount
         return [UInt8](unsafeUninitializedCapacity: bytes.count + Self.overhead) { box, count in
             box[0] = Self.version
-            for (place, byte) in nonce.enumerated() { box[1 + place] = byte }
+            for (index, byte) in nonce.enumerated() { box[1 + index] = byte }
             guard let base = box.baseAddress else { preconditionFailure("the buffer is empty") }
             let code = locked.withBytes { key in
                 crypto_aead_xchacha20poly1305_ietf_encrypt(
@@ -52,7 +52,7 @@ package final class StorageSeal: Sendable {
     }
 
     /// Returns nil if the box is corrupt or was encrypted under another key.
-    package func open(_ box: [UInt8]) -> [UInt8]? {
+    package func decrypt(_ box: [UInt8]) -> [UInt8]? {
         guard box.count >= Self.overhead, box.first == Self.version else { return nil }
         let head = 1 + Self.nonceByteCount
         let size = box.count - Self.overhead

@@ -19,7 +19,9 @@ package struct DialFailure: Hashable, Sendable {
         case certificateRefused = "certificate_refused"
 
         /// Whether the network path failed, so that nothing is known about the server.
-        package var isOfPath: Bool { [.unreachable, .dnsFailed, .webServer].contains(self) }
+        package var isNetworkFailure: Bool {
+            [.unreachable, .dnsFailed, .webServer].contains(self)
+        }
     }
 
     package let cause: Cause

@@ -16,27 +16,27 @@ package import MeshCore
 package struct DialPlan: Sendable {
     package struct Tuning: Sendable {
         /// The delay after the first failure. It doubles with each further failure.
-        package var firstPause = Duration.seconds(1)
-        package var longestPause = Duration.seconds(30)
+        package var firstBackoff = Duration.seconds(1)
+        package var backoffMax = Duration.seconds(30)
         /// A seed's backoff is the length of its outage divided by this, with 25 % jitter. After a
         /// minute's outage, the next dial thus follows within about two seconds.
-        package var seedPause = 32
+        package var seedBackoffDivisor = 32
         /// With jitter and a lost dial, a seed that returns must still be reached within 30 s.
-        package var longestSeedPause: Duration = .seconds(15)
+        package var seedBackoffMax: Duration = .seconds(15)
         /// The backoff limit for an advertised address that has never worked.
-        package var longestToldPause = Duration.seconds(600)
+        package var advertisedBackoffMax = Duration.seconds(600)
         /// The maximum number of advertised addresses per node.
-        package var toldMax = 4
+        package var advertisedMax = 4
         /// The sustained rate limit for addresses other than seeds.
         package var dialsPerSecond: Int64 = 4
         /// The burst size of that rate limit.
-        package var dialsAtOnce: Int64 = 64
+        package var dialBurst: Int64 = 64
         /// The minimum time between two dials of an address learnt from a beacon.
-        package var beaconPause = Duration.seconds(5)
+        package var beaconBackoff = Duration.seconds(5)
         /// The minimum time between two dials of a seed that led to an unwanted node.
-        package var unwantedPause = Duration.seconds(600)
+        package var unwantedBackoff = Duration.seconds(600)
         /// How long the node with the higher ID waits for the other to dial first.
-        package var yield = Duration.seconds(1)
+        package var tieBreakDelay = Duration.seconds(1)
         /// The maximum number of addresses. The least recently seen one is evicted first.
         package var targetsMax = 1024
 
@@ -45,14 +45,14 @@ package struct DialPlan: Sendable {
 
     /// How an address was learnt. `remembered` is from an earlier link, and `told` means advertised
     /// by a peer.
-    package enum Rung: String, Sendable {
+    package enum Source: String, Sendable {
         case seed, beacon, remembered, told
     }
 
     /// The dialling state of one address.
     package struct Target: Sendable {
         package let address: Address
-        package var rung: Rung
+        package var source: Source
         /// The node last known to be at the address.
         package var node: NodeID?
         /// The number of consecutive failed dials.
@@ -65,7 +65,7 @@ package struct DialPlan: Sendable {
         var repeats: Int = 0
         var nextDial: Instant
         var lastDial: Instant?
-        var lastHeard: Instant
+        var lastSeen: Instant
         var incarnation: Incarnation?
         var isDialling = false
         /// Whether to dial even if the node is not wanted as a peer.
@@ -93,7 +93,7 @@ package struct DialPlan: Sendable {
     private var targets: [Address: Target] = [:]
     private var entropy: SeededGenerator
     /// When the rate limit's token bucket will be full again. Each dial moves this forward.
-    private var budgetFull: Instant
+    private var bucketFullAt: Instant
 
     /// Creates a plan whose seeds are due immediately.
     package init(
@@ -102,9 +102,9 @@ package struct DialPlan: Sendable {
         self.own = own
         self.tuning = tuning
         self.entropy = entropy
-        budgetFull = now
+        bucketFullAt = now
         for seed in seeds {
-            targets[seed] = Target(address: seed, rung: .seed, nextDial: now, lastHeard: now)
+            targets[seed] = Target(address: seed, source: .seed, nextDial: now, lastSeen: now)
         }
     }
 
@@ -117,17 +117,17 @@ package struct DialPlan: Sendable {
         _ seeds: Set<Address>, testing untested: Set<Address>, now: Instant,
         isKept: (NodeID) -> Bool
     ) {
-        for (address, target) in targets where target.rung == .seed && !seeds.contains(address) {
-            targets[address]?.rung = .remembered
+        for (address, target) in targets where target.source == .seed && !seeds.contains(address) {
+            targets[address]?.source = .remembered
             if target.node.map(isKept) != true { targets[address] = nil }
         }
         for seed in seeds {
             if targets[seed] == nil
                 || (untested.contains(seed) && targets[seed]?.isDialling != true)
             {
-                targets[seed] = Target(address: seed, rung: .seed, nextDial: now, lastHeard: now)
+                targets[seed] = Target(address: seed, source: .seed, nextDial: now, lastSeen: now)
             }
-            targets[seed]?.rung = .seed
+            targets[seed]?.source = .seed
         }
     }
 
@@ -137,59 +137,59 @@ package struct DialPlan: Sendable {
     package func knows(_ address: Address) -> Bool { targets[address] != nil }
 
     /// Records another node's beacon from an address on a local segment.
-    package mutating func hear(
+    package mutating func receiveBeacon(
         _ node: NodeID, _ incarnation: Incarnation, at address: Address, now: Instant
     ) {
         if var target = targets[address] {
-            target.lastHeard = now
+            target.lastSeen = now
             target.isSelf = false
             // Another node has taken over the address, or the node has restarted.
             if target.node != node || target.incarnation != incarnation {
                 target.node = node
                 target.incarnation = incarnation
-                let rested = target.lastDial?.advanced(by: tuning.firstPause) ?? now
-                target.nextDial = min(target.nextDial, max(now, rested))
+                let earliest = target.lastDial?.advanced(by: tuning.firstBackoff) ?? now
+                target.nextDial = min(target.nextDial, max(now, earliest))
             }
             targets[address] = target
             return
         }
         if targets.count >= tuning.targetsMax { dropOldest() }
-        let wait = own < node ? Duration.zero : tuning.yield
+        let wait = own < node ? Duration.zero : tuning.tieBreakDelay
         targets[address] = Target(
-            address: address, rung: .beacon, node: node, nextDial: now.advanced(by: wait),
-            lastHeard: now, incarnation: incarnation)
+            address: address, source: .beacon, node: node, nextDial: now.advanced(by: wait),
+            lastSeen: now, incarnation: incarnation)
     }
 
     /// Adds a remembered or advertised address of a node, unless it is already known.
-    package mutating func tell(
-        _ node: NodeID, at address: Address, rung: Rung, now: Instant
+    package mutating func add(
+        _ node: NodeID, at address: Address, source: Source, now: Instant
     ) {
         guard node != own, targets[address] == nil else { return }
-        if rung == .told { makeRoom(for: node) }
+        if source == .told { evictAdvertised(for: node) }
         if targets.count >= tuning.targetsMax { dropOldest() }
         guard targets.count < tuning.targetsMax else { return }
-        let wait = own < node ? Duration.zero : tuning.yield
+        let wait = own < node ? Duration.zero : tuning.tieBreakDelay
         targets[address] = Target(
-            address: address, rung: rung, node: node, nextDial: now.advanced(by: wait),
-            lastHeard: now)
+            address: address, source: source, node: node, nextDial: now.advanced(by: wait),
+            lastSeen: now)
     }
 
     /// Shortens the backoff of a known address, because a node has announced that it listens there.
     package mutating func announced(_ node: NodeID, at address: Address, now: Instant) {
-        guard node != own, var target = targets[address], target.rung != .seed else { return }
+        guard node != own, var target = targets[address], target.source != .seed else { return }
         // DHCP may have given it the address of another server.
         target.node = node
         target.isSelf = false
-        target.lastHeard = now
+        target.lastSeen = now
         if let last = target.lastDial {
-            target.nextDial = min(target.nextDial, last.advanced(by: tuning.beaconPause))
+            target.nextDial = min(target.nextDial, last.advanced(by: tuning.beaconBackoff))
         }
         targets[address] = target
     }
 
     /// Makes an address due immediately, even if the node is not wanted as a peer.
-    package mutating func reach(_ node: NodeID, at address: Address, now: Instant) {
-        tell(node, at: address, rung: .told, now: now)
+    package mutating func forceDial(_ node: NodeID, at address: Address, now: Instant) {
+        add(node, at: address, source: .told, now: now)
         targets[address]?.node = node
         targets[address]?.isForced = true
         targets[address]?.isSelf = false
@@ -198,20 +198,20 @@ package struct DialPlan: Sendable {
 
     /// Evicts a node's oldest advertised address if it is at the limit. Addresses that have never
     /// worked go first.
-    private mutating func makeRoom(for node: NodeID) {
-        let told = targets.values.filter { $0.node == node && $0.rung == .told }
-        guard told.count >= tuning.toldMax else { return }
-        let oldest = told.filter { !$0.isDialling }.min { one, other in
-            one.hasWorked == other.hasWorked
-                ? (one.lastHeard, one.address) < (other.lastHeard, other.address)
-                : !one.hasWorked
+    private mutating func evictAdvertised(for node: NodeID) {
+        let advertised = targets.values.filter { $0.node == node && $0.source == .told }
+        guard advertised.count >= tuning.advertisedMax else { return }
+        let oldest = advertised.filter { !$0.isDialling }.min { lhs, rhs in
+            lhs.hasWorked == rhs.hasWorked
+                ? (lhs.lastSeen, lhs.address) < (rhs.lastSeen, rhs.address)
+                : !lhs.hasWorked
         }
         if let oldest { targets[oldest.address] = nil }
     }
 
     private mutating func dropOldest() {
-        let oldest = targets.values.filter { $0.rung != .seed && !$0.isDialling }
-            .min { ($0.lastHeard, $0.address) < ($1.lastHeard, $1.address) }
+        let oldest = targets.values.filter { $0.source != .seed && !$0.isDialling }
+            .min { ($0.lastSeen, $0.address) < ($1.lastSeen, $1.address) }
         if let oldest { targets[oldest.address] = nil }
     }
 
@@ -226,15 +226,16 @@ package struct DialPlan: Sendable {
     ///   - limit: the maximum number to return. The rest stay due.
     ///   - bypassed: the servers whose seeds are dialled anyway, to reach another behind them.
     ///   - verdict: decides whether to dial the node last known at an address.
-    package mutating func due(
+    package mutating func takeDue(
         now: Instant, linked: Set<NodeID>, bypassing bypassed: Set<NodeID> = [],
-        atMost most: Int = .max,
+        atMost limit: Int = .max,
         verdict: (NodeID) -> Verdict = { _ in .wanted }
     ) -> [Address] {
         var ready: [Address] = []
         for (address, target) in targets
         where target.nextDial <= now && !target.isDialling && !target.isSelf {
-            guard let node = target.node, !(target.rung == .seed && bypassed.contains(node)) else {
+            guard let node = target.node, !(target.source == .seed && bypassed.contains(node))
+            else {
                 ready.append(address)
                 continue
             }
@@ -242,30 +243,30 @@ package struct DialPlan: Sendable {
             switch target.isForced ? .wanted : verdict(node) {
             case .wanted: ready.append(address)
             case .notNow: break
-            case .later: targets[address]?.nextDial = now.advanced(by: tuning.yield)
-            case .never where target.rung == .seed:
-                let next = (target.lastDial ?? now).advanced(by: tuning.unwantedPause)
+            case .later: targets[address]?.nextDial = now.advanced(by: tuning.tieBreakDelay)
+            case .never where target.source == .seed:
+                let next = (target.lastDial ?? now).advanced(by: tuning.unwantedBackoff)
                 if next <= now { ready.append(address) }
-                targets[address]?.nextDial = max(next, now.advanced(by: tuning.yield))
+                targets[address]?.nextDial = max(next, now.advanced(by: tuning.tieBreakDelay))
             case .never: targets[address] = nil
             }
         }
         var due: [Address] = []
         // Forced dials go first, then the longest waiting, so the rate limit starves no address.
-        let order = ready.compactMap { targets[$0] }.sorted { one, other in
-            one.isForced == other.isForced
-                ? (one.nextDial, one.address) < (other.nextDial, other.address) : one.isForced
+        let order = ready.compactMap { targets[$0] }.sorted { lhs, rhs in
+            lhs.isForced == rhs.isForced
+                ? (lhs.nextDial, lhs.address) < (rhs.nextDial, rhs.address) : lhs.isForced
         }
-        for target in order where due.count < most {
+        for target in order where due.count < limit {
             let address = target.address
             // An address expires when its beacons stop, unless the dial is forced.
-            if target.rung == .beacon, !target.isForced, now.since(target.lastHeard) > .seconds(60)
+            if target.source == .beacon, !target.isForced, now.since(target.lastSeen) > .seconds(60)
             {
                 targets[address] = nil
                 continue
             }
-            guard target.rung == .seed || spend(now) else { continue }
-            if now.since(target.nextDial) > tuning.longestPause { targets[address]?.repeats = 0 }
+            guard target.source == .seed || takeToken(now) else { continue }
+            if now.since(target.nextDial) > tuning.backoffMax { targets[address]?.repeats = 0 }
             targets[address]?.isDialling = true
             targets[address]?.lastDial = now
             targets[address]?.dials += 1
@@ -275,16 +276,16 @@ package struct DialPlan: Sendable {
     }
 
     /// Takes one token from the bucket, or returns false if it is empty.
-    private mutating func spend(_ now: Instant) -> Bool {
+    private mutating func takeToken(_ now: Instant) -> Bool {
         let cost = Duration.nanoseconds(1_000_000_000 / tuning.dialsPerSecond)
-        let next = max(budgetFull, now).advanced(by: cost)
-        guard next.since(now) <= cost * tuning.dialsAtOnce else { return false }
-        budgetFull = next
+        let next = max(bucketFullAt, now).advanced(by: cost)
+        guard next.since(now) <= cost * tuning.dialBurst else { return false }
+        bucketFullAt = next
         return true
     }
 
     /// Ends all backoff, because this host's network configuration has changed.
-    package mutating func hurry(now: Instant) {
+    package mutating func networkChanged(now: Instant) {
         for address in targets.keys.sorted() {
             guard let due = targets[address]?.nextDial else { continue }
             let soon = now.advanced(by: entropy.jittered(.milliseconds(200), by: 0.5))
@@ -295,7 +296,7 @@ package struct DialPlan: Sendable {
     }
 
     /// Records which node a dial reached when no link resulted. The backoff is not reset.
-    package mutating func met(_ node: NodeID, at address: Address) {
+    package mutating func recordNode(_ node: NodeID, at address: Address) {
         targets[address]?.node = node
     }
 
@@ -309,7 +310,7 @@ package struct DialPlan: Sendable {
         target.failingSince = nil
         target.lastFailure = nil
         target.hasWorked = true
-        target.nextDial = now.advanced(by: entropy.jittered(tuning.firstPause, by: 0.5))
+        target.nextDial = now.advanced(by: entropy.jittered(tuning.firstBackoff, by: 0.5))
         targets[address] = target
     }
 
@@ -318,9 +319,9 @@ package struct DialPlan: Sendable {
     package mutating func avoided(_ node: NodeID, at address: Address, now: Instant) {
         guard let repeats = targets[address]?.repeats else { return }
         linked(address, to: node, now: now)
-        let pause: Duration = tuning.firstPause * min(1 + repeats / 2, 8)
+        let backoff: Duration = tuning.firstBackoff * min(1 + repeats / 2, 8)
         targets[address]?.repeats = repeats + 1
-        targets[address]?.nextDial = now.advanced(by: entropy.jittered(pause, by: 0.25))
+        targets[address]?.nextDial = now.advanced(by: entropy.jittered(backoff, by: 0.25))
     }
 
     /// Records that a dial failed, or that its connection closed before the link was established.
@@ -331,35 +332,36 @@ package struct DialPlan: Sendable {
         _ address: Address, _ failure: DialFailure, now: Instant
     ) -> NodeID? {
         guard var target = targets[address] else { return nil }
-        let reached = target.isForced ? target.node : nil
+        let forcedNode = target.isForced ? target.node : nil
         target.isDialling = false
         target.isForced = false
         target.isSelf = failure.cause == .ownAddress
         // Every network change makes a server dial its own address again, which is no outage.
         target.failures = target.isSelf ? 1 : target.failures + 1
-        let followsOutage: Bool = target.lastFailure?.cause.isOfPath == true
+        let followsOutage: Bool = target.lastFailure?.cause.isNetworkFailure == true
         target.lastFailure = failure
         let since = target.failingSince ?? now
         target.failingSince = since
         // After a partition, the next dial may succeed with an older mesh secret.
         let mayRecover: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
-        let isDown: Bool = failure.cause.isOfPath || mayRecover
-        var pause = pause(of: target, failing: isDown ? now.since(since) : nil)
+        let isDown: Bool = failure.cause.isNetworkFailure || mayRecover
+        var backoff = backoff(of: target, failing: isDown ? now.since(since) : nil)
         // Anyone who has received a beacon can replay it.
-        if target.rung == .beacon { pause = max(pause, tuning.beaconPause * 1.34) }
-        target.nextDial = now.advanced(by: entropy.jittered(pause, by: 0.25))
+        if target.source == .beacon { backoff = max(backoff, tuning.beaconBackoff * 1.34) }
+        target.nextDial = now.advanced(by: entropy.jittered(backoff, by: 0.25))
         targets[address] = target
-        return reached
+        return forcedNode
     }
 
     /// - Parameter outage: how long the address has been unreachable; nil if a server there
     ///   responds but refuses the link.
-    private func pause(of target: Target, failing outage: Duration?) -> Duration {
-        if target.rung == .seed, let outage {
-            return min(max(outage / tuning.seedPause, tuning.firstPause), tuning.longestSeedPause)
+    private func backoff(of target: Target, failing outage: Duration?) -> Duration {
+        if target.source == .seed, let outage {
+            return min(
+                max(outage / tuning.seedBackoffDivisor, tuning.firstBackoff), tuning.seedBackoffMax)
         }
-        let isHearsay = target.rung == .told && !target.hasWorked
-        let longest = isHearsay ? tuning.longestToldPause : tuning.longestPause
-        return min(tuning.firstPause * (1 << min(target.failures - 1, 10)), longest)
+        let isUnverified = target.source == .told && !target.hasWorked
+        let longest = isUnverified ? tuning.advertisedBackoffMax : tuning.backoffMax
+        return min(tuning.firstBackoff * (1 << min(target.failures - 1, 10)), longest)
     }
 }

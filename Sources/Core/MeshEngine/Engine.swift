@@ -40,7 +40,7 @@ package struct Engine {
     // Records, and where they are durable.
     private var replicator: Replicator
     private var acknowledger: Acknowledger
-    private var witness: ReplicaWitness
+    private var ackResponder: AckResponder
     private var delivery: DeliveryTracker = DeliveryTracker()
     private var negotiator: WriteNegotiator
 
@@ -50,7 +50,7 @@ package struct Engine {
     private var reportGossip: ReportGossip
 
     private let tuning: EngineTuning
-    private var entropy: SeededGenerator
+    private var random: SeededGenerator
     private var out: Output = Output()
     /// With more than `linksPerTickMax` links, their timers are not checked before this time.
     private var nextLinkScan: Instant = Instant(nanoseconds: 0)
@@ -64,7 +64,7 @@ package struct Engine {
         tuning: EngineTuning = EngineTuning(), dialling: DialPlan.Tuning = DialPlan.Tuning(),
         seed: UInt64, now: Instant
     ) {
-        (self.membership, self.tuning, entropy) = (membership, tuning, SeededGenerator(seed: seed))
+        (self.membership, self.tuning, random) = (membership, tuning, SeededGenerator(seed: seed))
         links = LinkTable(own: own, limits: limits)
         keepAlive = KeepAlive(limits: limits, tuning: tuning)
         let plan = DialPlan(
@@ -79,7 +79,7 @@ package struct Engine {
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
         replicator = Replicator(limits: limits, tuning: tuning)
         acknowledger = Acknowledger(own: own, mesh: membership.identity.mesh)
-        witness = ReplicaWitness(identity: membership.identity)
+        ackResponder = AckResponder(identity: membership.identity)
         negotiator = WriteNegotiator(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
@@ -118,15 +118,15 @@ package struct Engine {
         case .chunk(let id, let chunk, let rest):
             if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
         case .syncNow: replicator.syncNow()
-        case .keepsLosers(let authors): replicator.restoreLosers(of: authors)
-        case .acknowledge(let want): acknowledger.wait(for: want, links: links, now: now, &out)
-        case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
+        case .hasLosingCommits(let authors): replicator.restoreLosers(of: authors)
+        case .acknowledge(let write): acknowledger.wait(for: write, links: links, now: now, &out)
+        case .commitFound(nil, let log, let end): acknowledger.commitFound(log, end: end)
         case .commitFound(.some, let log, let end):
-            witness.measured(log, end: end, isDraining: departure.isDraining, &out)
+            ackResponder.commitFound(log, end: end, isDraining: departure.isDraining, &out)
         case .seekRights, .rightsChanged, .transferred, .fence, .fenceDecided, .stopping:
             negotiator.handle(input, routes: routes, centres: centres, now: now, &out)
         case .writeTimerFired: expireWrites(now)
-        case .recalledDelivery(let logs): delivery.restore(logs, now: now)
+        case .restoredDelivery(let logs): delivery.restore(logs, now: now)
 
         case .known(let nodes): for node in nodes { restore(node, now) }
         case .certificate(let id, let certificate): verified(certificate, on: id, now)
@@ -137,7 +137,7 @@ package struct Engine {
         case .revocationVerified(let id, let isValid):
             if !isValid { links.punish(id, for: .forgery(.revocations), now: now, &out) }
         case .fleet(let changes): apply(changes, now)
-        case .sealed(let seal): escrow.setOwnKey(seal, links: links, &out)
+        case .encrypted(let cipher): escrow.setOwnKey(cipher, links: links, &out)
         case .keyEscrowed(let id, let name):
             if let name, links[id] != nil { out.send(.deposited(name), to: id) }
         case .escrowedKeyFound(let id, let key):
@@ -154,11 +154,11 @@ package struct Engine {
 
         case .duplicateBeaconReceived, .cloneDetected:
             // Until the duplicate has heard a beacon too, its reports overwrite this server's.
-            if !hasTwin(now) { beacons.hurry(now: now) }
+            if !hasDuplicate(now) { beacons.expedite(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)
         case .host(let state): selfCheck.host = state
         case .maintenance(let fact): if selfCheck.note(fact) { publishReport(now) }
-        case .holdingsCounted(let holdings): counted(holdings, now)
+        case .storeCounted(let counts): counted(counts, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         }
     }
@@ -166,7 +166,7 @@ package struct Engine {
     private mutating func receive(_ bytes: [UInt8], on id: LinkID, _ now: Instant) {
         guard let link = links[id] else { return enrolment.receive(bytes, on: id, &out) }
         keepAlive.receivedMessage(on: id, now: now)
-        membership.heard(link.node, now: now)
+        membership.recordTraffic(link.node, now: now)
         do throws(PeerFault) {
             try route(LinkMessage(fromPeer: bytes), on: link, now)
         } catch {
@@ -183,11 +183,11 @@ package struct Engine {
             .syncAnswer, .syncEnd:
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             follow(action, on: link, now)
-        case .want(let bytes):
-            try witness.receive(
+        case .ackRequest(let bytes):
+            try ackResponder.receive(
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
                 links: links, membership: membership, &out)
-        case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
+        case .ack(let bytes): try receive(ReplicaAck(fromPeer: bytes), on: link)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
@@ -224,8 +224,8 @@ package struct Engine {
         case .addresses(let node, let list):
             dialler.receive(
                 list, of: node, on: link, links: &links, membership: membership, now: now, &out)
-        case .datagramKey(let key): membership.keyed(link.node, sends: key, receives: nil)
-        case .rumours(let bytes): try membership.receive(rumours: bytes, from: link.node, now: now)
+        case .datagramKey(let key): membership.setKeys(link.node, sends: key, receives: nil)
+        case .rumours(let bytes): try membership.receive(gossip: bytes, from: link.node, now: now)
         case .report(let age, let bytes), .meteredReport(let age, let bytes):
             let isMetered: Bool = if case .meteredReport = message { true } else { false }
             try reportGossip.receive(
@@ -251,14 +251,14 @@ package struct Engine {
         enrolment.closeExpired(now: now, &out)
         expireWrites(now)
         if isRevoked {
-            dialler.dialWhileRevoked(entropy: &entropy, now: now, &out)
+            dialler.dialWhileRevoked(random: &random, now: now, &out)
             return membership.tick(now)
         }
         // The store counts as failed for the whole back-off, although nothing tests it meanwhile.
         let isPaused: Bool = replicator.pollStore(isDiskFailing: selfCheck.isDiskFailing, now: now)
         if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
         maintainTopology(now)
-        if let counter = beacons.due(siteSize: membership.siteSize, tuning, &entropy, now: now) {
+        if let counter = beacons.due(siteSize: membership.siteSize, tuning, &random, now: now) {
             out.emit(.beacon(counter: counter))
         }
         membership.tick(now)
@@ -270,8 +270,8 @@ package struct Engine {
         delivery.poll(
             links: links, gateway: membership.gateway, isRevoked: { roster.isRevoked($0) },
             replicator: &replicator, keepAlive: &keepAlive, now: now, &out)
-        guard links.count <= tuning.linksAtOnce || nextLinkScan <= now else { return }
-        nextLinkScan = now.advanced(by: tuning.lookInterval)
+        guard links.count <= tuning.linksPerTickMax || nextLinkScan <= now else { return }
+        nextLinkScan = now.advanced(by: tuning.linkScanInterval)
         clock.evaluate(links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
         for id in links.ids {
             let isDue: Bool = keepAlive.isDue(id, now: now) || replicator.isDue(id, now: now)
@@ -302,12 +302,12 @@ package struct Engine {
         _ ticket: IngestTicket, _ outcome: IngestOutcome, on id: LinkID, now: Instant
     ) {
         let (message, link) = (ticket.message, links[id])
-        gateway.ingestCompleted(in: message.scope, isNews: outcome.isNews, now: now)
+        gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.stored(message, outcome: outcome, from: id, links: links, now: now, &out)
-        witness.stored(
+        ackResponder.stored(
             message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
             isDraining: departure.isDraining, &out)
-        if outcome.isNews { negotiator.storedNews(in: message, routes: routes, &out) }
+        if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.stored(message.log, outcome, from: id, links: links, now: now)
         let isSettled: Bool = replicator.settle(
             ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
@@ -319,7 +319,7 @@ package struct Engine {
 
     /// Takes the store's result for one turn of an anti-entropy round.
     private mutating func compared(
-        _ session: SyncSession, _ result: ComparisonResult, on id: LinkID, now: Instant
+        _ session: SyncSession, _ result: SyncTurnResult, on id: LinkID, now: Instant
     ) {
         guard let link = links[id] else { return }
         if case .refused(let refusal) = result {
@@ -338,9 +338,9 @@ package struct Engine {
     private mutating func follow(_ action: AntiEntropy.Action?, on link: Link, _ now: Instant) {
         switch action {
         case nil: break
-        case .rest: replicator.scheduleNextRound(on: link, entropy: &entropy, now: now)
+        case .idle: replicator.scheduleNextRound(on: link, random: &random, now: now)
         // A link that is about to be left to the gateway is not worth a round.
-        case .initiate where !link.isSameSite && isRelieved(now): break
+        case .initiate where !link.isSameSite && reliesOnGateway(now): break
         case .initiate, .respond:
             let turn: SyncTurn? = if case .respond(let turn) = action { turn } else { nil }
             delivery.roundBegan(on: link, own: links.own)
@@ -348,12 +348,12 @@ package struct Engine {
         }
     }
 
-    private mutating func receive(_ holding: Holding, on link: Link) throws(PeerFault) {
-        guard holding.log.author.node == links.own.node else {
-            return try witness.relay(holding, from: link, &out)
+    private mutating func receive(_ ack: ReplicaAck, on link: Link) throws(PeerFault) {
+        guard ack.log.author.node == links.own.node else {
+            return try ackResponder.relay(ack, from: link, &out)
         }
         try acknowledger.receive(
-            holding, on: link, isHolderRevoked: roster.isRevoked(holding.holder), links: links,
+            ack, on: link, isHolderRevoked: roster.isRevoked(ack.holder), links: links,
             membership: membership, credentials: &credentials, &out)
     }
 
@@ -377,7 +377,7 @@ package struct Engine {
         delivery.add(link)
         negotiator.add(link, &out)
         admit(link.certificate, now)
-        membership.keyed(link.node, sends: nil, receives: origin.datagramKey)
+        membership.setKeys(link.node, sends: nil, receives: origin.datagramKey)
         roster.sendRevocations(to: link, membership: membership, &out)
         out.send(.datagramKey(origin.datagramKey), to: id)
         escrow.deposit(with: link, own: links.own, &out)
@@ -423,7 +423,7 @@ package struct Engine {
     private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         enrolment.closed(id)
         guard let link = links.remove(id) else { return }
-        witness.linkDown(id)
+        ackResponder.linkDown(id)
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.note(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
@@ -446,7 +446,7 @@ package struct Engine {
     private mutating func bytesMoved(on link: Link, _ now: Instant) {
         keepAlive.receivedBytes(on: link.id, now: now)
         replicator.receivedBytes(on: link.id, now: now)
-        membership.heard(link.node, now: now)
+        membership.recordTraffic(link.node, now: now)
         guard link.isCentral, !links.own.ticket.isCentral,
             replicator.sender.recordsInFlight(link.id) > 0 || replicator.isSyncing(link.id)
                 || selfCheck.isBehindCentre
@@ -456,16 +456,16 @@ package struct Engine {
 
     private mutating func checkLiveness(of link: Link, isUrgent: Bool = false, _ now: Instant) {
         if isUrgent { keepAlive.expedite(link.id, now: now) }
-        let ping = keepAlive.check(link, membership: &membership, entropy: &entropy, now: now, &out)
+        let ping = keepAlive.check(link, membership: &membership, random: &random, now: now, &out)
         if let ping { replicator.ping(link, number: ping, now: now, &out) }
     }
 
     // MARK: Topology
 
     /// Whether this server leaves the links to other sites to the gateway.
-    private func isRelieved(_ now: Instant) -> Bool {
+    private func reliesOnGateway(_ now: Instant) -> Bool {
         !escrow.needsCentre
-            && gateway.isRelieved(
+            && gateway.reliesOnGateway(
                 links: links, keepAlive: keepAlive, membership: membership, plan: dialler.plan,
                 now: now)
     }
@@ -474,7 +474,7 @@ package struct Engine {
         if gateway.isCheckDue(now: now) { checkGateway(now) }
         gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
         centres.closeSurplusLinks(links, &out)
-        if isRelieved(now) {
+        if reliesOnGateway(now) {
             GatewayRole.closeWANLinks(
                 links, membership: membership, isDiskFailing: selfCheck.isDiskFailing, &out)
         }
@@ -498,14 +498,14 @@ package struct Engine {
     private mutating func dial(_ now: Instant) {
         guard dialler.plan.mayBeDue(now: now) else { return }
         let wan: Dialler.WANPolicy = centres.dialPolicy(
-            links: links, plan: dialler.plan, isRelieved: isRelieved(now),
+            links: links, plan: dialler.plan, reliesOnGateway: reliesOnGateway(now),
             isDraining: departure.isDraining, isSearching: gateway.isSearching, now: now)
         dialler.dial(
             wan, links: links, membership: membership, isRevoked: { roster.isRevoked($0) },
             now: now, &out)
     }
 
-    private mutating func receive(beacon: BeaconTrail.Entry, of node: NodeID) {
+    private mutating func receive(beacon: BeaconHistory.Entry, of node: NodeID) {
         guard node != links.own.node, !isRevoked, !roster.isRevoked(node) else { return }
         let link: Link? = links.link(to: node)
         let result = dialler.receive(
@@ -515,7 +515,7 @@ package struct Engine {
     }
 
     private mutating func networkChanged(_ now: Instant) {
-        beacons.hurry(now: now)
+        beacons.expedite(now: now)
         dialler.networkChanged(now: now)
         for id in links.ids { keepAlive.expedite(id, now: now) }
         nextLinkScan = now
@@ -526,15 +526,15 @@ package struct Engine {
     private mutating func perform(_ effect: MembershipEffect, _ now: Instant) {
         switch effect {
         case .datagram(let address, let bytes): out.emit(.datagram(address: address, bytes))
-        case .ask(let node):
+        case .ping(let node):
             if let link = links.link(to: node) { checkLiveness(of: link, isUrgent: true, now) }
-        case .tell(let node, let rumours):
-            if let link = links.link(to: node) { out.send(.gossip(rumours), to: link.id) }
+        case .gossip(let node, let gossip):
+            if let link = links.link(to: node) { out.send(.gossip(gossip), to: link.id) }
         case .wantCertificate(let node, let source):
             guard let link = links.link(to: source) else { return }
             credentials.requestCertificate(of: node, on: link.id, &out)
-        case .told(let node, let address): dialler.gossiped(node, at: address, now: now, &out)
-        case .reach(let node): dialler.probe(node, membership: &membership, now: now)
+        case .advertised(let node, let address): dialler.gossiped(node, at: address, now: now, &out)
+        case .dial(let node): dialler.probe(node, membership: &membership, now: now)
         case .changed(let node, let state):
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
             reportGossip.memberChanged(node, to: state)
@@ -608,11 +608,11 @@ package struct Engine {
 
     // MARK: Reports
 
-    private mutating func counted(_ holdings: Holdings, _ now: Instant) {
-        reportGossip.counted(holdings, now: now)
+    private mutating func counted(_ counts: StoreCounts, _ now: Instant) {
+        reportGossip.counted(counts, now: now)
         if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.counted(
-            holdings, reports: reports, progress: replicator.progress, links: links,
+            counts, reports: reports, progress: replicator.progress, links: links,
             membership: membership, now: now, &out)
         publishReport(now)
     }
@@ -645,21 +645,21 @@ extension Engine {
     /// What was dropped, refused or late.
     package var counters: EngineCounters { out.counters }
     /// The logs that cannot be stored further at present.
-    package var waits: LogWaits { replicator.receiver.waits }
+    package var pausedLogs: PausedLogs { replicator.receiver.pausedLogs }
     /// The latest report of each server.
-    package var reports: ReportBook { reportGossip.book }
+    package var reports: ReportTable { reportGossip.table }
     /// Every address that was ever scheduled for dialling.
     package var addresses: [DialPlan.Target] { dialler.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
-    package var allExchanges: [NodeID: Exchange] { replicator.progress.all }
+    package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
     /// The partitions of the centre, as far as this server knows them.
     package var partitions: PartitionMap { centres.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }
     /// The pairs of nodes that joined with one ticket.
-    package var doubles: [TicketDouble] { roster.doubles }
+    package var reusedTickets: [TicketReuse] { roster.reusedTickets }
     /// How many servers hold this server's encryption key; nil if its records are not encrypted.
-    package var keepers: (count: Int, isWithCentre: Bool)? { escrow.holders }
+    package var keyHolders: (count: Int, isWithCentre: Bool)? { escrow.holders }
     /// User records that neighbours or the centre report and this server lacks, by scope.
     package var missing: [Scope: PendingRecords] { selfCheck.missing }
     /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
@@ -685,16 +685,20 @@ extension Engine {
     }
 
     /// The node that has taken over a certificate's name with a later ticket, if any has.
-    package func successor(of card: Certificate) -> NodeID? { roster.names.successor(of: card) }
+    package func successor(of certificate: Certificate) -> NodeID? {
+        roster.names.successor(of: certificate)
+    }
 
     /// The servers that wait for an operator's approval.
-    package func waitingBoxes(_ now: Instant) -> [WaitingBox] { enrolment.waitingRoom.waiting(now) }
+    package func unapprovedServers(_ now: Instant) -> [UnapprovedServer] {
+        enrolment.approvals.waiting(now)
+    }
 
     /// The servers that want a key which only an operator may release.
     package func lockedServers(_ now: Instant) -> [LockedServer] { escrow.lockedServers(now: now) }
 
     /// Whether another process runs with this node's key.
-    package func hasTwin(_ now: Instant) -> Bool { selfCheck.hasDuplicate(now: now) }
+    package func hasDuplicate(_ now: Instant) -> Bool { selfCheck.hasDuplicate(now: now) }
 
     /// This host's clock and what peers say of it; nil before the first tick.
     package func clockReading(now: Instant) -> ClockReading? { clock.reading(now: now) }

@@ -100,8 +100,8 @@ package struct EngineCounters: Sendable, Equatable {
 
     /// The counts above zero, by metric name.
     package var named: [String: UInt64] {
-        let refused = refusals.named.map { ("refused_" + $0.key, $0.value) }
-        return events.named.merging(refused) { $1 }
+        let refused = refusals.byName.map { ("refused_" + $0.key, $0.value) }
+        return events.byName.merging(refused) { $1 }
     }
 
     mutating func add(_ event: EngineEvent, _ count: UInt64 = 1) { events.add(event, count) }

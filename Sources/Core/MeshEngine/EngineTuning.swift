@@ -4,15 +4,15 @@
 package struct EngineLimits: Sendable {
     package var links = 2048
     /// The losing commits of forks that are forwarded to peers, per author.
-    package var losersTold = 4096
+    package var losersForwarded = 4096
     /// The logs whose replication can be paused at one time.
-    package var logsHeld = 10_000
+    package var logsPaused = 10_000
     /// The flow-control window of one link, while there are few links.
     package var bytesInFlight = 4 << 20
     /// The budget that the windows of all links share, in each direction.
-    package var bytesInFlightAll = 128 << 20
+    package var bytesInFlightTotal = 128 << 20
     /// The smallest window of a link, however many links there are.
-    package var bytesInFlightLeast = 64 << 10
+    package var bytesInFlightMin = 64 << 10
     /// The streams of commits that are queued for one peer.
     package var streams = 65_536
     /// The lowest port that a beacon may advertise, apart from this node's own port. Lower ports
@@ -20,17 +20,17 @@ package struct EngineLimits: Sendable {
     package var beaconPortMin: UInt16 = 1024
     package var dialsAtOnce = 8
     /// The commits that one peer has announced and that have not arrived yet.
-    package var promises = 256
+    package var announcements = 256
     /// The logs whose highest seen sequence number is remembered.
-    package var logsHeard = 4096
+    package var logsSeen = 4096
     /// The concurrent certificate lookups for one peer.
-    package var certificatesWanted = 64
+    package var certificateLookups = 64
     /// The open requests of one peer for the rights to decrement bounded counters.
-    package var rightsWanted = 64
+    package var rightsRequests = 64
     /// The beacon source addresses that are remembered per linked peer. The oldest is evicted.
-    package var beaconsHeard = 4
+    package var beaconAddresses = 4
     /// The revocations that are sent on a new link, and the number verified per link.
-    package var revocationsShown = 64
+    package var revocationsPerLink = 64
     /// The anti-entropy messages of one peer that are queued while the store processes another.
     package var turnsWaiting = 4
     /// A link closes at this many invalid signatures within a minute.
@@ -42,16 +42,16 @@ package struct EngineLimits: Sendable {
 /// The engine's intervals and timeouts.
 package struct EngineTuning: Sendable {
     /// Up to this many links are checked on every tick, and more only every `linkScanInterval`.
-    package var linksAtOnce = 64
-    package var lookInterval = Duration.seconds(1)
+    package var linksPerTickMax = 64
+    package var linkScanInterval = Duration.seconds(1)
     /// The interval between anti-entropy rounds with one peer, with 30 % jitter.
     package var syncInterval = Duration.seconds(15)
     /// A revoked node first dials this long after it starts or learns of its revocation.
-    package var revokedAskFirst = Duration.seconds(30)
-    package var revokedAsk = Duration.seconds(600)
+    package var revokedDialDelay = Duration.seconds(30)
+    package var revokedDialInterval = Duration.seconds(600)
     /// An author's losing fork commits are sent again after this long even if it has confirmed
     /// them, because its disk may have been full.
-    package var losersPause = Duration.seconds(3600)
+    package var losersResendInterval = Duration.seconds(3600)
     /// The shortest interval between rounds that are requested because records are missing.
     package var syncPause = Duration.milliseconds(500)
     /// A round is abandoned after this much silence, so that another can begin.
@@ -71,11 +71,11 @@ package struct EngineTuning: Sendable {
     /// trip.
     package var roundTripFactor = 6
     /// How long a connection may stay open only to deliver an approval or a referral.
-    package var callMax = Duration.seconds(10)
+    package var enrolmentTimeout = Duration.seconds(10)
     /// A link that closes within this time counts as rejected by the peer.
     package var shortLink = Duration.seconds(5)
     /// A peer is shown as suspect if its pong takes longer.
-    package var answerPatience = Duration.seconds(2)
+    package var pongTimeout = Duration.seconds(2)
     /// Silence after which a link is considered dead.
     package var silenceMax = Duration.seconds(20)
     /// `pingInterval`, `silenceMax` and `syncInterval` on a metered link.
@@ -83,25 +83,25 @@ package struct EngineTuning: Sendable {
     package var meteredSilenceMax = Duration.seconds(180)
     package var meteredSyncInterval = Duration.seconds(600)
     /// Multiplies `pingInterval` and `silenceMax` within a site, where datagrams probe the peers.
-    package var nearFactor = 4
+    package var sameSiteFactor = 4
     /// A link within the site closes if a pong takes longer.
-    package var nearPatience = Duration.seconds(5)
+    package var sameSiteTimeout = Duration.seconds(5)
     /// With fewer links in its site, a node also dials unknown nodes outside its overlay.
-    package var linksWanted = 4
+    package var siteLinksMin = 4
     /// How old a link must be before it is closed because the overlay does not need it.
-    package var linkRest = Duration.seconds(10)
+    package var linkAgeMin = Duration.seconds(10)
     /// How long an announced commit may take to arrive on another link.
-    package var promisePatience = Duration.milliseconds(500)
+    package var graftTimeout = Duration.milliseconds(500)
     /// The interval between discovery beacons, with 20 % jitter.
     package var beaconInterval = Duration.seconds(10)
     /// When a link ends, the peer is dialled at the addresses of beacons up to this age.
-    package var beaconTrust = Duration.seconds(60)
+    package var beaconAgeMax = Duration.seconds(60)
     /// The intervals after the first beacons of a process.
     package var firstBeacons: [Duration] = [100, 100, 300, 300].map { .milliseconds($0) }
     /// How long messages of an unknown author wait for its certificate.
-    package var parkedMax = Duration.seconds(30)
+    package var certificateTimeout = Duration.seconds(30)
     /// How long messages wait for any other dependency, such as a record of another log.
-    package var parkedPlaceMax = Duration.seconds(2)
+    package var dependencyTimeout = Duration.seconds(2)
 
     package init() {}
 }

@@ -57,17 +57,17 @@ package enum Input: Sendable {
     case fleet(FleetState)
     case known([KnownNode])
     /// The store keeps commits of these nodes that have lost a fork.
-    case keepsLosers(of: [NodeID])
+    case hasLosingCommits(of: [NodeID])
     /// The centre had confirmed this much of the site's logs before the start.
-    case recalledDelivery([StoredDelivery])
+    case restoredDelivery([StoredDelivery])
     /// The records are encrypted with this key, which peers must hold in escrow.
-    case sealed(under: StorageSeal)
+    case encrypted(under: StorageCipher)
 
     // MARK: Responses of the store
 
     case ingested(LinkID, IngestTicket, IngestOutcome)
     /// The store has computed one turn of an anti-entropy round.
-    case compared(LinkID, SyncSession, ComparisonResult)
+    case compared(LinkID, SyncSession, SyncTurnResult)
     /// The store has read part of a stream of commits.
     case chunk(LinkID, [CommitsMessage], rest: StreamRequest?)
     /// The certificate is verified and saved; nil if it was refused.
@@ -76,8 +76,8 @@ package enum Input: Sendable {
     case certificatesFound(LinkID, [[UInt8]])
     case revocationVerified(LinkID, isValid: Bool)
     /// The link is nil if this node itself has asked, and the run is nil if it is unknown.
-    case commitFound(LinkID?, LogName, HeldRun?)
-    case holdingsCounted(Holdings)
+    case commitFound(LinkID?, LogName, StoredRange?)
+    case storeCounted(StoreCounts)
     /// A peer's request for counter rights was granted, or there were none to give.
     case transferred(LinkID)
     /// The digest names the peer's key; nil if it could not be saved.
@@ -88,9 +88,9 @@ package enum Input: Sendable {
     // MARK: From waiting writes
 
     /// A write is durable here, and waits until other servers hold it too.
-    case acknowledge(Acknowledgements.Want)
+    case acknowledge(AckTracker.PendingWrite)
     /// A write waits for rights to subtract from a counter.
-    case seekRights(RightsSearch.Want)
+    case seekRights(RightsSearch.WaitingWrite)
     /// The store has changed its directory of the holders of counter rights.
     case rightsChanged(RightsDirectory.Update)
     /// Begins the handover of counter rights before a shutdown. The response is `readyToStop`.
@@ -131,21 +131,21 @@ package struct KnownNode: Sendable {
     /// The address at which it was last reached; nil if this node has never reached it by a dial.
     package let address: Address?
     /// The signed presence with which it left the mesh; nil if it has not left.
-    package let farewell: [UInt8]?
+    package let departure: [UInt8]?
     /// Its latest health report, if one is stored.
     package let report: (bytes: [UInt8], age: Duration)?
     /// Its certificates from earlier enrolment tickets.
     package let earlier: [Certificate]
 
     package init(
-        _ certificate: Certificate, address: Address? = nil, farewell: [UInt8]? = nil,
+        _ certificate: Certificate, address: Address? = nil, departure: [UInt8]? = nil,
         report: (bytes: [UInt8], age: Duration)? = nil, earlier: [Certificate] = []
     ) {
         self.report = report
         self.earlier = earlier
         self.certificate = certificate
         self.address = address
-        self.farewell = farewell
+        self.departure = departure
     }
 }
 
@@ -158,7 +158,7 @@ package struct LinkOrigin: Sendable {
     /// Whether the peer is on a local segment.
     package internal(set) var isLocal: Bool
     /// Whether discovery runs on that segment, which excludes tunnels and loopback.
-    package let isHere: Bool
+    package let isOnDiscoveryLAN: Bool
     /// The interface of that segment; nil if the peer is on none.
     package let interface: String?
     /// The host part of `remote`; nil if it cannot be dialled.
@@ -171,13 +171,13 @@ package struct LinkOrigin: Sendable {
     package let isMetered: Bool
 
     package init(
-        remote: String, dialled: Address?, isLocal: Bool, isHere: Bool = false,
+        remote: String, dialled: Address?, isLocal: Bool, isOnDiscoveryLAN: Bool = false,
         interface: String? = nil, host: String?, datagramKey: Bytes32, roundTrip: Duration = .zero,
         isMetered: Bool = false
     ) {
         self.isMetered = isMetered
         self.roundTrip = roundTrip
-        self.isHere = isHere
+        self.isOnDiscoveryLAN = isOnDiscoveryLAN
         self.remote = remote
         self.dialled = dialled
         self.isLocal = isLocal
@@ -198,10 +198,10 @@ package struct IngestTicket: Sendable {
 }
 
 /// The store's result for one turn of an anti-entropy round.
-package enum ComparisonResult: Sendable {
+package enum SyncTurnResult: Sendable {
     case outcome(SyncSession.Outcome)
     /// The peer broke the protocol.
-    case refused(SyncRefusal)
+    case refused(SyncViolation)
     /// The index could not be read, so the round ends.
     case failed
 }
@@ -220,7 +220,7 @@ package enum Effect: Sendable {
     /// The store verifies and applies a peer's commits. The response is `ingested`.
     case ingest(LinkID, IngestTicket)
     /// The store gives a peer rights to a bounded counter. The response is `transferred`.
-    case transfer(LinkID, RightsWish)
+    case transfer(LinkID, RightsRequest)
     /// The store's directory of the holders of rights has to change before the next effect.
     case rightsChanged(RightsDirectory.Update)
     /// The store takes the fence of a neighbour's round. The response is `fenceDecided`.
@@ -234,7 +234,7 @@ package enum Effect: Sendable {
     /// The host verifies and saves this node's approved certificate, and restarts.
     case enrol([UInt8])
     /// A peer holds this node's storage key in escrow. The address is where a start can ask for it.
-    case keeper(Address?)
+    case saveKeyHolder(Address?)
     /// The host saves the seeds, and the receipt for the fleet changes that were applied.
     case fleetApplied(FleetReceipt, SeedSelection)
 
@@ -243,7 +243,7 @@ package enum Effect: Sendable {
     /// The host posts `writeTimerFired` after this delay.
     case setWriteTimer(Duration)
     /// A write has its acknowledgements, or its timeout has passed.
-    case acknowledged(UInt64, Acknowledgements.Reached)
+    case acknowledged(UInt64, AckTracker.Status)
     /// A round is complete if every neighbour has stored the fence.
     case fenceRoundEnded(UInt64, isComplete: Bool)
     /// The handover of counter rights has ended. This repeats until the host stops the engine.
@@ -275,11 +275,11 @@ package enum Notice: Sendable, CustomStringConvertible {
     case member(NodeID, name: String?, Member.State)
     /// This server was revoked, for a reason that the operator gave.
     case revoked(String)
-    case ticketUsedTwice(TicketDouble)
+    case ticketUsedTwice(TicketReuse)
     /// A server has connected that an operator has yet to approve.
     case waitsForApproval(Certificate)
     /// An escrowed storage key was returned to its owner.
-    case keyHanded(Certificate)
+    case keyReleased(Certificate)
     /// This server uses its own link to the centre, because data stalled at the gateway.
     case gatewayBypassed(name: String, reason: String)
     /// A bypassed server has proven itself, and may be the gateway again.
@@ -296,15 +296,15 @@ package enum Notice: Sendable, CustomStringConvertible {
         case .member(let node, let name, let state):
             "\(name ?? "\(node.description.prefix(8))") \(state == .left ? "has" : "is") \(state.rawValue)"
         case .revoked(let reason): "This server was revoked: \(reason)"
-        case .ticketUsedTwice(let double): double.description
+        case .ticketUsedTwice(let reuse): reuse.description
         case .keepAliveShortened(let interval):
             "The link was lost while idle, perhaps to a NAT timeout; pinging every \(interval.components.seconds) s"
-        case .keyHanded(let card):
-            "Released the encryption key to the locked server \(card.ticket.site)/\(card.ticket.node)"
+        case .keyReleased(let certificate):
+            "Released the encryption key to the locked server \(certificate.ticket.site)/\(certificate.ticket.node)"
         case .gatewayBypassed(let name, let reason): "Bypassing the gateway \(name): \(reason)"
         case .gatewayRestored(let name): "\(name) works again and is no longer bypassed"
-        case .waitsForApproval(let card):
-            "\(card.ticket.site)/\(card.ticket.node) is waiting for approval (run: meshctl approve)"
+        case .waitsForApproval(let certificate):
+            "\(certificate.ticket.site)/\(certificate.ticket.node) is waiting for approval (run: meshctl approve)"
         }
     }
 }

@@ -10,11 +10,11 @@ package import MeshTrust
 /// Peers hold the key in escrow. This state machine dials the candidates until one returns it. A
 /// new server instead looks for a peer that accepts its key. See the article `SealedRecords`.
 package struct KeySearch: Sendable {
-    package enum Want: Sendable {
+    package enum Goal: Sendable {
         /// Retrieve the key with this hash.
         case key(Digest)
         /// Have a peer store this new key.
-        case keeper(of: Bytes32)
+        case escrow(of: Bytes32)
     }
 
     package enum Effect: Sendable, Equatable {
@@ -39,63 +39,66 @@ package struct KeySearch: Sendable {
     /// Limits the discovered addresses. Those passed to the initialiser do not count.
     package static let candidatesMax = 64
     /// How often each address is dialled during the initial `fastPeriod`, and after it.
-    package static let (pause, longPause) = (Duration.seconds(10), Duration.seconds(30))
-    package static let eager = Duration.seconds(60)
+    package static let (dialInterval, slowDialInterval) = (
+        Duration.seconds(10), Duration.seconds(30)
+    )
+    package static let fastPeriod = Duration.seconds(60)
     /// How long a peer may take to respond.
-    package static let patience = Duration.seconds(8)
+    package static let timeout = Duration.seconds(8)
 
-    private struct Call {
+    private struct Connection {
         let certificate: Certificate
         let since: Instant
     }
 
     private let own: Certificate
     private let root: RootDocument
-    private let want: Want
-    private let begin: Instant
+    private let goal: Goal
+    private let startedAt: Instant
     private var known: [Address: Instant] = [:]
     /// The addresses from beacons and referrals, with the next dial and the last sighting of each.
-    private var heard: [Address: (due: Instant, last: Instant)] = [:]
-    private var calls: [LinkID: Call] = [:]
+    private var discovered: [Address: (due: Instant, last: Instant)] = [:]
+    private var connections: [LinkID: Connection] = [:]
     private var revoked: Set<NodeID> = []
-    private var told: [Notice] = []
+    private var reported: [Notice] = []
     private var isDone = false
 
     /// - Parameter addresses: where the holders of the key were last reached.
     package init(
-        _ want: Want, own: Certificate, root: RootDocument, addresses: [Address], now: Instant
+        _ goal: Goal, own: Certificate, root: RootDocument, addresses: [Address], now: Instant
     ) {
-        self.want = want
+        self.goal = goal
         self.own = own
         self.root = root
-        begin = now
+        startedAt = now
         for address in addresses { known[address] = now }
     }
 
     /// Adds a discovered address. Beyond the limit, the least recently seen one is evicted.
-    package mutating func hear(of address: Address, now: Instant) {
+    package mutating func addCandidate(at address: Address, now: Instant) {
         if known[address] != nil { return }
-        let due = heard[address]?.due ?? now
-        heard[address] = (due, now)
-        guard heard.count > Self.candidatesMax else { return }
-        let silent = heard.min { ($0.value.last, $0.key) < ($1.value.last, $1.key) }
-        if let silent { heard[silent.key] = nil }
+        let due = discovered[address]?.due ?? now
+        discovered[address] = (due, now)
+        guard discovered.count > Self.candidatesMax else { return }
+        let oldest = discovered.min { ($0.value.last, $0.key) < ($1.value.last, $1.key) }
+        if let oldest { discovered[oldest.key] = nil }
     }
 
     package mutating func tick(_ now: Instant) -> [Effect] {
         if isDone { return [] }
         var effects: [Effect] = []
-        for (id, call) in calls.sorted(by: { $0.key < $1.key })
-        where now.since(call.since) > Self.patience {
+        for (id, connection) in connections.sorted(by: { $0.key < $1.key })
+        where now.since(connection.since) > Self.timeout {
             effects.append(.close(id))
         }
-        let next = now.advanced(by: now.since(begin) < Self.eager ? Self.pause : Self.longPause)
+        let next = now.advanced(
+            by: now.since(startedAt) < Self.fastPeriod ? Self.dialInterval : Self.slowDialInterval)
         for (address, due) in known.sorted(by: { $0.key < $1.key }) where due <= now {
             known[address] = next
             effects.append(.dial(address))
         }
-        for (address, entry) in heard.sorted(by: { $0.key < $1.key }) where entry.due <= now {
-            heard[address]?.due = next
+        for (address, entry) in discovered.sorted(by: { $0.key < $1.key }) where entry.due <= now {
+            discovered[address]?.due = next
             effects.append(.dial(address))
         }
         return effects
@@ -104,46 +107,48 @@ package struct KeySearch: Sendable {
     package mutating func linkUp(
         _ id: LinkID, _ peer: Certificate, now: Instant
     ) -> [Effect] {
-        let isKeeper = peer.ticket.site == own.ticket.site || peer.ticket.isCentral
-        guard !isDone, peer.isApproved, !revoked.contains(peer.node), isKeeper || !own.isApproved
+        let mayHoldKey = peer.ticket.site == own.ticket.site || peer.ticket.isCentral
+        guard !isDone, peer.isApproved, !revoked.contains(peer.node), mayHoldKey || !own.isApproved
         else { return [.close(id)] }
-        calls[id] = Call(certificate: peer, since: now)
+        connections[id] = Connection(certificate: peer, since: now)
         // Peers ignore the requests of an unapproved server, so it waits for its approval first.
         guard own.isApproved else { return [] }
         // A central server that does not serve this site gets no request. It sends a referral.
-        guard peer.ticket.keepsKeys(of: own.ticket) else { return [] }
-        switch want {
+        guard peer.ticket.escrowsKey(of: own.ticket) else { return [] }
+        switch goal {
         case .key(let name): return [.send(id, .wantKey(name))]
-        case .keeper(let key): return [.send(id, .deposit(key))]
+        case .escrow(let key): return [.send(id, .deposit(key))]
         }
     }
 
-    package mutating func linkDown(_ id: LinkID) { calls[id] = nil }
+    package mutating func linkDown(_ id: LinkID) { connections[id] = nil }
 
     /// Handles a peer's message, and ignores those that do not concern the search.
     package mutating func receive(_ id: LinkID, _ bytes: [UInt8]) -> [Effect] {
-        guard !isDone, let call = calls[id], let message = try? LinkMessage(decoding: bytes) else {
+        guard !isDone, let connection = connections[id],
+            let message = try? LinkMessage(decoding: bytes)
+        else {
             return []
         }
-        switch (message, want) {
+        switch (message, goal) {
         case (.certificate(let bytes), _):
-            guard !own.isApproved, let card = try? Certificate(decoding: bytes, root: root),
-                card.fingerprint == own.fingerprint
+            guard !own.isApproved, let certificate = try? Certificate(decoding: bytes, root: root),
+                certificate.fingerprint == own.fingerprint
             else { return [] }
             isDone = true
-            return [.enrol(card)]
-        case (.revocation(let bytes), _): return heed(bytes)
+            return [.enrol(certificate)]
+        case (.revocation(let bytes), _): return applyRevocation(bytes)
         case (.referral(let list), _):
-            follow(list, now: call.since)
+            follow(list, now: connection.since)
             return [.close(id)]
-        case (.key(let key), .key(let name)) where StorageSeal.name(of: key) == name,
-            (.deposited(let name), .keeper(let key)) where StorageSeal.name(of: key) == name:
+        case (.key(let key), .key(let name)) where StorageCipher.keyID(of: key) == name,
+            (.deposited(let name), .escrow(let key)) where StorageCipher.keyID(of: key) == name:
             // The peer may have been revoked since it connected.
-            guard own.isApproved, !revoked.contains(call.certificate.node) else { return [] }
+            guard own.isApproved, !revoked.contains(connection.certificate.node) else { return [] }
             isDone = true
             return [.found(key), .send(id, .goodbye), .close(id)]
         case (.noKey(let reason), .key):
-            let ticket = call.certificate.ticket
+            let ticket = connection.certificate.ticket
             return note(.refused(reason, by: "\(ticket.site)/\(ticket.node)"))
                 + [.send(id, .goodbye), .close(id)]
         default: return []
@@ -154,18 +159,18 @@ package struct KeySearch: Sendable {
     private mutating func follow(_ referral: [[UInt8]], now: Instant) {
         let tickets = referral.compactMap { try? Certificate(decoding: $0, root: root).ticket }
         for address in tickets.flatMap({ $0.partition?.addresses ?? [] }) {
-            hear(of: address, now: now)
+            addCandidate(at: address, now: now)
         }
     }
 
-    private mutating func heed(_ bytes: [UInt8]) -> [Effect] {
-        guard let revocation = try? Revocation(decoding: bytes, root: root), revocation.stands
+    private mutating func applyRevocation(_ bytes: [UInt8]) -> [Effect] {
+        guard let revocation = try? Revocation(decoding: bytes, root: root), revocation.isTrusted
         else {
             return []
         }
         revoked.insert(revocation.node)
         guard revocation.node == own.node || revocation.serials.contains(own.ticket.serial) else {
-            return calls.filter { $0.value.certificate.node == revocation.node }.keys.sorted()
+            return connections.filter { $0.value.certificate.node == revocation.node }.keys.sorted()
                 .map { .close($0) }
         }
         return note(.revoked(reason: revocation.reason))
@@ -173,8 +178,8 @@ package struct KeySearch: Sendable {
 
     /// Reports each notice only once.
     private mutating func note(_ notice: Notice) -> [Effect] {
-        if told.contains(notice) || told.count >= Self.candidatesMax { return [] }
-        told.append(notice)
+        if reported.contains(notice) || reported.count >= Self.candidatesMax { return [] }
+        reported.append(notice)
         return [.note(notice)]
     }
 }

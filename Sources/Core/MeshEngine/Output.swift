@@ -57,7 +57,7 @@ extension LinkMessage {
     }
 }
 
-extension Holding {
+extension ReplicaAck {
     init(fromPeer bytes: [UInt8]) throws(PeerFault) {
         do { try self.init(decoding: bytes) } catch { throw .malformed(error) }
     }

@@ -28,7 +28,7 @@ package enum StoreRequest: Sendable {
     /// Finds the complete commit with a sequence number, or the log's last for 0: `commitFound`.
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
-    case countHoldings
+    case countRecords
     /// Rewrites the live records whose signatures no linked server has any more. It leaves those of
     /// which the unreachable servers of these sites may know more.
     case rewriteUnproven(exceptOf: Set<String>)
@@ -43,7 +43,7 @@ package enum StoreRequest: Sendable {
             .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _):
             link
         case .findCommit(let link, _, _): link
-        case .saveAddress, .saveDeparture, .endRightsRelease, .countHoldings, .rewriteUnproven,
+        case .saveAddress, .saveDeparture, .endRightsRelease, .countRecords, .rewriteUnproven,
             .saveReports:
             nil
         }
@@ -52,7 +52,7 @@ package enum StoreRequest: Sendable {
     /// Whether the engine repeats the request on a timer, so that dropping one loses nothing.
     package var isPeriodic: Bool {
         switch self {
-        case .countHoldings, .rewriteUnproven, .saveReports, .endRightsRelease: true
+        case .countRecords, .rewriteUnproven, .saveReports, .endRightsRelease: true
         default: false
         }
     }

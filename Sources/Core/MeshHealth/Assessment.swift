@@ -32,7 +32,7 @@ package struct Assessment: Sendable {
             let partition = local.partition(isStrict: false, of: server.name)
         else { return health }
         return ServerHealth(
-            standing: health.standing, issues: health.issues + [partition],
+            status: health.status, issues: health.issues + [partition],
             channels: health.channels, unproven: health.unproven)
     }
 
@@ -45,16 +45,16 @@ package struct Assessment: Sendable {
     package var sites: [SiteHealth] {
         let observed = facts.peers.filter { $0.isMember && facts.observes($0) }
         var members = Dictionary(
-            grouping: [own] + observed.map(remote.health), by: \.standing.site)
+            grouping: [own] + observed.map(remote.health), by: \.status.site)
         var notices = notices + reportedNotices
         for server in facts.peers where server.wasRevokedRecently && !server.isCentral {
-            guard members[server.standing.site] == nil, facts.observes(server) else { continue }
-            members[server.standing.site] = []
+            guard members[server.status.site] == nil, facts.observes(server) else { continue }
+            members[server.status.site] = []
             notices.append(HealthIssue(.siteVacant, server.name))
         }
         for server in facts.peers
-        where !server.isMember && facts.incidents[server.standing.site] != nil {
-            members[server.standing.site] = members[server.standing.site] ?? []
+        where !server.isMember && facts.incidents[server.status.site] != nil {
+            members[server.status.site] = members[server.status.site] ?? []
         }
         let bySite = Dictionary(grouping: notices) { String($0.subject.prefix { $0 != "/" }) }
             .merging(sharedIssues) { $0 + $1 }
@@ -97,19 +97,21 @@ package struct Assessment: Sendable {
         if facts.own.isCentral, facts.hasMembers, !facts.hasLinks {
             issues.append(HealthIssue(.noPeers, facts.own.name))
         }
-        return issues + notices + sharedIssues[facts.own.standing.site, default: []]
+        return issues + notices + sharedIssues[facts.own.status.site, default: []]
     }
 
     /// `siteIssues`, and the known issues of those among `others` that respond from other sites.
     package func issues(including others: [ServerHealth]) -> [HealthIssue] {
-        let home = facts.own.standing.site
-        let far = others.filter { $0.standing.site != home && $0.standing.state == .alive }
+        let home = facts.own.status.site
+        let remoteIssues = others.filter { $0.status.site != home && $0.status.state == .alive }
             .flatMap(\.issues)
         let bySite: [String: [HealthIssue]] = sharedIssues
-        let connectors: [HealthIssue] = Set(others.map(\.standing.site)).subtracting([home])
+        let connectors: [HealthIssue] = Set(others.map(\.status.site)).subtracting([home])
             .sorted().flatMap { bySite[$0] ?? [] }
-        let known: [HealthIssue] = far.filter { $0.code.kind == .fault || $0.code.kind == .stall }
-        let listed: Set<Substring> = Set(others.map { $0.standing.site[...] })
+        let known: [HealthIssue] = remoteIssues.filter {
+            $0.code.kind == .fault || $0.code.kind == .stall
+        }
+        let listed: Set<Substring> = Set(others.map { $0.status.site[...] })
         return siteIssues + known + connectors
             + reportedNotices.filter { listed.contains($0.subject.prefix { $0 != "/" }) }
     }

@@ -7,7 +7,7 @@ internal import MeshMembership
 /// is a source or sink with which `meshbridge` links the mesh to an external system.
 package struct ConnectorFacts: Sendable {
     /// A failure or a silence is an issue after this long.
-    static let patience = Duration.seconds(60)
+    static let gracePeriod = Duration.seconds(60)
 
     /// `SITE/BRIDGE/CONNECTOR`.
     package let name: String
@@ -34,7 +34,7 @@ package struct ConnectorFacts: Sendable {
                 guard isCurrent else { return nil }
                 issue.parameters[.seconds] = .seconds(silentFor)
             case .connectorFailing:
-                guard failingFor >= Self.patience else { return nil }
+                guard failingFor >= Self.gracePeriod else { return nil }
                 issue.parameters[.seconds] = .seconds(failingFor)
             case .connectorDeadLetters: issue.parameters[.count] = .count(deadLetters)
             default: break
@@ -50,12 +50,12 @@ extension HealthFacts {
         where isIncluded: (ConnectorFacts) -> Bool = { _ in true }
     ) -> [String: [HealthIssue]] {
         guard !connectors.isEmpty else { return [:] }
-        var isCurrent: [String: Bool] = [own.standing.site: true]
-        for server in peers.lazy.map(\.standing)
+        var isCurrent: [String: Bool] = [own.status.site: true]
+        for server in peers.lazy.map(\.status)
         where server.state == .alive && isCurrent[server.site] != true {
             isCurrent[server.site] =
-                server.inStateFor ?? .zero >= ConnectorFacts.patience
-                && !server.troubles.contains(.unsent)
+                server.inStateFor ?? .zero >= ConnectorFacts.gracePeriod
+                && !server.healthCodes.contains(.unsent)
         }
         var issues: [String: [HealthIssue]] = [:]
         for (site, all) in connectors {

@@ -61,7 +61,7 @@ package struct ContentWatch: Sendable {
                 let old = earlier?[node]
                 let isSame =
                     old?.phase == new.phase && old?.active == new.active
-                    && old?.bytesHere == new.bytesHere
+                    && old?.storedBytes == new.storedBytes
                 progressedAt[node] =
                     isSame ? progressedAt[node] ?? before.progressedAt[node] ?? now : now
             }
@@ -74,7 +74,7 @@ package struct ContentWatch: Sendable {
     ///   - canProgress: false if the server is unreachable or cannot write.
     ///   - upFor: how long it has been reachable; nil for always.
     package func channels(
-        of member: RolloutMember, isAble: Bool, upFor: Duration?, now: Instant
+        of member: RolloutMember, canProgress: Bool, upFor: Duration?, now: Instant
     ) -> [ChannelHealth] {
         channels.compactMap { channel -> ChannelHealth? in
             let status = channel.statuses[member.node]
@@ -85,8 +85,8 @@ package struct ContentWatch: Sendable {
             let ages: [Duration?] = moments.map { $0.map { now.since($0) } } + [upFor]
             let idle = ages.compactMap { $0 }.min() ?? .zero
             var state =
-                status.flatMap { waiting($0, in: channel, pending, idle: isAble ? idle : nil) }
-                ?? (isAble && idle < Self.stallLimit ? .updating : .behind)
+                status.flatMap { waiting($0, in: channel, pending, idle: canProgress ? idle : nil) }
+                ?? (canProgress && idle < Self.stallLimit ? .updating : .behind)
             if state == .held, let status, isStageOverdue(status, in: channel, now: now) {
                 state = .behind
             }
@@ -163,8 +163,10 @@ package struct ContentFacts: Sendable {
     package var overdue: Set<String> = []
 
     func channels(
-        of server: NodeID, isAble: Bool, upFor: Duration?, now: Instant
+        of server: NodeID, canProgress: Bool, upFor: Duration?, now: Instant
     ) -> [ChannelHealth] {
-        members[server].map { watch.channels(of: $0, isAble: isAble, upFor: upFor, now: now) } ?? []
+        members[server].map {
+            watch.channels(of: $0, canProgress: canProgress, upFor: upFor, now: now)
+        } ?? []
     }
 }

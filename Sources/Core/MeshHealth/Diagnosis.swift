@@ -23,7 +23,7 @@ package struct Diagnosis {
         if server.id == facts.own.id {
             return stall() ?? assessment.own.issues.first ?? HealthIssue(.inSync, server.name)
         }
-        switch server.standing.state {
+        switch server.status.state {
         case .revoked: return HealthIssue(revocationOf: server)
         case .left: return HealthIssue(.left, server.name)
         case .alive, .suspect, .away: break
@@ -33,7 +33,7 @@ package struct Diagnosis {
         let first = (notices + health.issues).first {
             !(server.isLinked && $0.code == .notObserved)
         }
-        if server.path == .absent || health.standing.state == .away {
+        if server.path == .absent || health.status.state == .away {
             if let first, first.code == .locked { return first }
             return dialFailure(of: server) ?? first ?? HealthIssue(.notDialled, server.name)
         }
@@ -90,8 +90,8 @@ package struct Diagnosis {
         }
         // Another site's record is only as recent as that site's replication.
         let cause: HealthIssue? =
-            site == facts.own.standing.site
-            ? ownFault : records(name, at: facts.peers.filter { $0.standing.site == site })
+            site == facts.own.status.site
+            ? ownFault : records(name, at: facts.peers.filter { $0.status.site == site })
         return cause ?? HealthIssue(.inSync, name)
     }
 
@@ -128,7 +128,7 @@ package struct Diagnosis {
     }
 
     private func lag(of server: ServerFacts) -> HealthIssue? {
-        if server.standing.lack?.count ?? 0 > 0 { return HealthIssue(lagOf: server.standing) }
+        if server.status.lag?.count ?? 0 > 0 { return HealthIssue(lagOf: server.status) }
         return server.syncAge == nil ? HealthIssue(.syncPending, server.name) : nil
     }
 
@@ -146,7 +146,7 @@ package struct Diagnosis {
         if server.isCentral, !facts.own.isCentral, !facts.centre.hasPath,
             !failed.contains(where: { $0.source == .seed })
         {
-            failed = all.filter { mayLead($0, toSite: server.standing.site) } + failed
+            failed = all.filter { mayLead($0, toSite: server.status.site) } + failed
         }
         // A refusal says more than a timeout.
         let worst = failed.first { $0.lastFailure?.cause != .unreachable } ?? failed.first
@@ -158,7 +158,7 @@ package struct Diagnosis {
         guard address.source == .seed, address.lastFailure?.cause != .ownAddress else {
             return false
         }
-        return address.node.flatMap(facts.peer).map { $0.standing.site == site } ?? true
+        return address.node.flatMap(facts.peer).map { $0.status.site == site } ?? true
     }
 
     private static func failure(of address: AddressFacts, subject: String) -> HealthIssue? {

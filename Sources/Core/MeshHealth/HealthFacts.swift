@@ -19,7 +19,7 @@ package struct ServerFacts: Sendable {
 
     package let id: NodeID
     /// Its state, its lag and its last report.
-    package var standing: ServerStanding
+    package var status: ObservedServer
     package var isCentral = false
     /// Whether it is a central server whose range lacks this server's site.
     package var isOfOtherPartition = false
@@ -41,17 +41,17 @@ package struct ServerFacts: Sendable {
     /// The port of its links.
     package var port: UInt16?
 
-    package init(id: NodeID, standing: ServerStanding) { (self.id, self.standing) = (id, standing) }
+    package init(id: NodeID, status: ObservedServer) { (self.id, self.status) = (id, status) }
 
     /// `SITE/NAME`.
-    package var name: String { standing.fullName }
+    package var name: String { status.fullName }
 
     package var isLinked: Bool { if case .link = path { true } else { false } }
 
-    package var isMember: Bool { standing.state != .left && standing.state != .revoked }
+    package var isMember: Bool { status.state != .left && status.state != .revoked }
 }
 
-extension ServerStanding {
+extension ObservedServer {
     /// `SITE/NAME`.
     package var fullName: String { "\(site)/\(name)" }
 }
@@ -61,7 +61,7 @@ package struct AddressFacts: Sendable {
     /// `host:port`.
     package let address: String
     /// How it became known.
-    package let source: DialPlan.Rung
+    package let source: DialPlan.Source
     /// The server that was last met there.
     package var node: NodeID?
     /// The name of that server.
@@ -73,7 +73,7 @@ package struct AddressFacts: Sendable {
     /// Why the last dial failed.
     package var lastFailure: DialFailure?
 
-    package init(_ address: String, source: DialPlan.Rung) {
+    package init(_ address: String, source: DialPlan.Source) {
         (self.address, self.source) = (address, source)
     }
 }
@@ -103,9 +103,9 @@ package struct HealthFacts: Sendable {
     /// Records that other servers report and this one lacks.
     package var missing: [Scope: PendingRecords] = [:]
     /// Whether counter rights of this site cannot be used.
-    package var isStockStranded: Bool = false
+    package var hasStrandedRights: Bool = false
     /// Why `/readyz` fails, and since when it has.
-    package var obstacle: (reason: String, since: Instant)?
+    package var notReady: (reason: String, since: Instant)?
 
     /// The data directory.
     package var directory = ""
@@ -147,11 +147,11 @@ package struct HealthFacts: Sendable {
 
     var hasMembers: Bool { peers.contains(where: \.isMember) }
 
-    func isNeighbour(_ peer: ServerFacts) -> Bool { peer.standing.site == own.standing.site }
+    func isNeighbour(_ peer: ServerFacts) -> Bool { peer.status.site == own.status.site }
 
     /// The members of this site that this server does not reach, each with its last failed dial.
     package var unreachableNeighbours: [HealthIssue] {
-        peers.filter { isNeighbour($0) && $0.standing.state == .away }.map { peer in
+        peers.filter { isNeighbour($0) && $0.status.state == .away }.map { peer in
             let tried: AddressFacts? = addresses.first { $0.node == peer.id && $0.failures > 0 }
             return HealthIssue(
                 .neighbourUnreachable, peer.name,

@@ -139,14 +139,14 @@ package struct HealthIssue: Hashable, Sendable {
     }
 }
 
-extension ServerReport.Trouble {
+extension ServerReport.HealthCode {
     /// The issue code; nil for a health code that only a later release knows.
     package var code: HealthIssue.Code? {
         switch self {
         case .diskFull: .diskFull
         case .diskLow: .diskLow
         case .clockWrong: .clockWrong
-        case .damaged: .damaged
+        case .corrupt: .damaged
         case .copied: .copied
         case .seedSilent: .seedSilent
         case .unsent: .unsent

@@ -26,7 +26,7 @@ extension ReportedIssue {
     }
 
     /// An issue that this release cannot read becomes `unknownTrouble`.
-    func decoded(from author: ServerStanding) -> HealthIssue {
+    func decoded(from author: ObservedServer) -> HealthIssue {
         let name: String = subject.isEmpty ? author.fullName : "\(author.site)/\(subject)"
         guard let known = HealthIssue.Code(rawValue: code), let values = try? parameters() else {
             return HealthIssue(.unknownTrouble, name, with: [.cause: .text(code)])
@@ -52,7 +52,7 @@ extension ReportedIssue {
     }
 }
 
-extension ServerStanding {
+extension ObservedServer {
     /// What its fresh report says about its own health.
     var ownIssues: [HealthIssue] {
         freshIssues.filter(\.subject.isEmpty).map { $0.decoded(from: self) }

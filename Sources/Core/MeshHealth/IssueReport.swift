@@ -23,18 +23,18 @@ package enum IssueReport {
             uptime >= PendingRecords.stallThreshold || !usualAtStart.contains(issue.code)
         }
         let own: ServerFacts = assessment.facts.own
-        let troubles: [HealthIssue] = ServerReport.Trouble.all.map {
-            assessment.local.shared.issue(for: $0, of: own.standing)
+        let healthCodes: [HealthIssue] = ServerReport.HealthCode.all.map {
+            assessment.local.shared.issue(for: $0, of: own.status)
         }
         return encode(
-            own: assessment.own.issues.filter { isSettled($0) && !troubles.contains($0) },
+            own: assessment.own.issues.filter { isSettled($0) && !healthCodes.contains($0) },
             observed: assessment.observations.filter(isSettled), by: own)
     }
 
     static func encode(
         own: [HealthIssue], observed: [HealthIssue], by author: ServerFacts
     ) -> [ReportedIssue] {
-        let prefix: String = author.standing.site + "/"
+        let prefix: String = author.status.site + "/"
         var all: [ReportedIssue] = own.filter { !implied.contains($0.code) }.map {
             ReportedIssue(author.isCentral ? redacted($0) : $0)
         }
@@ -44,14 +44,14 @@ package enum IssueReport {
             all.append(ReportedIssue(issue, subject: Name.isValid(name) ? name : ""))
         }
         var free: Int = ReportedIssue.byteCountMax - reserve
-        var kept: [ReportedIssue] = []
+        var included: [ReportedIssue] = []
         for issue in all where issue.byteCount <= free {
             free -= issue.byteCount
-            kept.append(issue)
+            included.append(issue)
         }
-        guard kept.count < all.count else { return kept }
-        let count: HealthIssue.Value = .count(all.count - kept.count)
-        return kept + [ReportedIssue(HealthIssue(.issuesOmitted, "", with: [.count: count]))]
+        guard included.count < all.count else { return included }
+        let count: HealthIssue.Value = .count(all.count - included.count)
+        return included + [ReportedIssue(HealthIssue(.issuesOmitted, "", with: [.count: count]))]
     }
 
     /// A central server's report reaches every site, which must not learn its paths or errors.
@@ -73,7 +73,7 @@ extension [HealthIssue] {
         for issue in reported {
             if let index = firstIndex(where: issue.isSameFinding) {
                 merged[index].parameters.merge(issue.parameters) { known, _ in known }
-            } else if !ServerReport.Trouble.all.contains(where: { $0.code == issue.code }) {
+            } else if !ServerReport.HealthCode.all.contains(where: { $0.code == issue.code }) {
                 added.append(issue)
             }
         }

@@ -16,12 +16,12 @@ struct LocalRules: Sendable {
 
     var health: ServerHealth {
         let faults = faults
-        let isAble: Bool = !faults.contains { $0.code.stopsWrites }
+        let canProgress: Bool = !faults.contains { $0.code.stopsWrites }
         // A server that stores no records does not learn of a newer release.
         let channels: [ChannelHealth] = facts.content.channels(
-            of: facts.own.id, isAble: isAble, upFor: nil, now: facts.now
+            of: facts.own.id, canProgress: canProgress, upFor: nil, now: facts.now
         ).map { facts.content.overdue.contains($0.channel) ? $0.overdue : $0 }.map {
-            isAble ? $0 : $0.unconfirmed
+            canProgress ? $0 : $0.unconfirmed
         }
         let rebuilds = facts.rebuilds.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
@@ -38,18 +38,18 @@ struct LocalRules: Sendable {
             waits, reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
             standbys, backup,
             // A failed disk explains whatever clients experience.
-            isAble ? facts.clients.issues(of: name, at: facts.now) : [],
+            canProgress ? facts.clients.issues(of: name, at: facts.now) : [],
         ]
         // Without the centre, the newest release is not known.
         return ServerHealth(
-            standing: facts.own.standing, issues: issues.flatMap { $0 }, channels: channels,
-            unproven: isAble && partition(isStrict: false) == nil ? [] : [.content])
+            status: facts.own.status, issues: issues.flatMap { $0 }, channels: channels,
+            unproven: canProgress && partition(isStrict: false) == nil ? [] : [.content])
     }
 
     /// Faults that keep this server from replicating with anyone.
     var faults: [HealthIssue] {
         var issues: [HealthIssue] = []
-        if facts.own.standing.state == .revoked {
+        if facts.own.status.state == .revoked {
             issues.append(HealthIssue(revocationOf: facts.own))
         }
         issues += reported(.diskStalled, .diskReadOnly, .noDescriptors)
@@ -88,7 +88,7 @@ struct LocalRules: Sendable {
         case .doubtful, .reachable, .unknown: return nil
         }
         let centre = facts.peer(id)
-        let age = centre?.standing.state == .away ? centre?.standing.inStateFor : nil
+        let age = centre?.status.state == .away ? centre?.status.inStateFor : nil
         let unsent = facts.unsent.map { PendingRecords(sum: $0.values).count }
         return HealthIssue(
             .centreUnreachable, subject ?? name,
@@ -98,16 +98,17 @@ struct LocalRules: Sendable {
             ])
     }
 
-    private func reported(_ troubles: ServerReport.Trouble...) -> [HealthIssue] {
-        let standing = facts.own.standing
-        return troubles.filter { standing.troubles.contains($0) }
-            .map { shared.issue(for: $0, of: standing) }
+    private func reported(_ healthCodes: ServerReport.HealthCode...) -> [HealthIssue] {
+        let status = facts.own.status
+        return healthCodes.filter { status.healthCodes.contains($0) }
+            .map { shared.issue(for: $0, of: status) }
     }
 
     /// The waits that have outlasted their deadlines.
     private var waits: [HealthIssue] {
-        var issues: [HealthIssue] = facts.isStockStranded ? [HealthIssue(.stockStranded, name)] : []
-        if let (reason, since) = facts.obstacle, facts.now.since(since) >= Self.unreadyLimit,
+        var issues: [HealthIssue] =
+            facts.hasStrandedRights ? [HealthIssue(.stockStranded, name)] : []
+        if let (reason, since) = facts.notReady, facts.now.since(since) >= Self.unreadyLimit,
             faults.allSatisfy({ $0.code == .clockWrong || $0.code == .damaged }),
             reported(.certificateExpired).isEmpty
         {
@@ -159,7 +160,7 @@ struct LocalRules: Sendable {
         if let count = facts.keyHoldersWithoutCentre {
             issues.append(HealthIssue(.keyNotEscrowed, name, with: [.count: .count(count)]))
         }
-        if facts.isReplaced, facts.own.standing.state != .revoked {
+        if facts.isReplaced, facts.own.status.state != .revoked {
             issues.append(HealthIssue(.replaced, name, with: [.path: .text(facts.directory)]))
         }
         if facts.isCopied { issues.append(HealthIssue(.copied, name)) }

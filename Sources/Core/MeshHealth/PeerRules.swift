@@ -8,7 +8,7 @@ internal import MeshMembership
 /// Assesses another server, from its report and from what links and probes show.
 struct PeerRules: Sendable {
     /// Some records are always in transit.
-    private static let lackUsual: UInt64 = 100
+    private static let lagTolerance: UInt64 = 100
     private static let clockTolerance = Duration.seconds(120)
     /// A locked server, which needs its storage key from a peer, requests it every ten seconds.
     private static let keyRequestGap = Duration.seconds(25)
@@ -17,17 +17,17 @@ struct PeerRules: Sendable {
     private let shared: SharedEvidence
     /// Servers whose last dial found no common protocol version.
     private let incompatible: Set<NodeID>
-    private let sitesWithStrandedStock: Set<String>
+    private let sitesWithStrandedRights: Set<String>
     private let onlineSites: Set<String>
 
     init(facts: HealthFacts, shared: SharedEvidence) {
         (self.facts, self.shared) = (facts, shared)
-        let alive = facts.peers.lazy.map(\.standing).filter { $0.state == .alive }
-        let home: String = facts.own.standing.site
+        let alive = facts.peers.lazy.map(\.status).filter { $0.state == .alive }
+        let home: String = facts.own.status.site
         onlineSites = Set(alive.map(\.site)).union([home])
-        sitesWithStrandedStock = Set(
+        sitesWithStrandedRights = Set(
             alive.filter { $0.ownIssues.contains { $0.code == .stockStranded } }.map(\.site)
-        ).union(facts.isStockStranded ? [home] : [])
+        ).union(facts.hasStrandedRights ? [home] : [])
         incompatible = Set(
             facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
     }
@@ -36,78 +36,78 @@ struct PeerRules: Sendable {
         let everything = Set(HealthCheck.allCases)
         guard server.isMember, facts.observes(server) else {
             return ServerHealth(
-                standing: server.standing,
+                status: server.status,
                 issues: server.isMember ? [HealthIssue(.notObserved, server.name)] : [],
                 channels: [], unproven: everything)
         }
         // A locked server may have asked only its neighbour for the key.
         let observed: [HealthIssue] = shared.observations[server.name] ?? []
         let locks = locks(of: server).merging(observed.filter { $0.code == .locked })
-        let standing = corrected(server, isLocked: !locks.isEmpty)
+        let status = corrected(server, isLocked: !locks.isEmpty)
         let reported = reported(by: server)
-        let own: [HealthIssue] = standing.ownIssues
+        let own: [HealthIssue] = status.ownIssues
         let late: [String?] = own.filter { $0.code == .contentBehind }.map { $0.text(.channel) }
         let channels = facts.content.channels(
             of: server.id,
-            isAble: standing.state != .away && !reported.contains { $0.code.stopsWrites },
-            upFor: standing.inStateFor, now: facts.now
+            canProgress: status.state != .away && !reported.contains { $0.code.stopsWrites },
+            upFor: status.inStateFor, now: facts.now
         ).map { late.contains($0.channel) ? $0.overdue : $0 }
         var issues: [HealthIssue] = []
-        if let reason = server.incompatibility, standing.state == .away {
+        if let reason = server.incompatibility, status.state == .away {
             issues.append(
                 HealthIssue(.versionIncompatible, server.name, with: [.reason: .text(reason)]))
         } else if incompatible.contains(server.id), !server.isLinked {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }
         issues += locks
-        if locks.isEmpty, let absence = absence(of: standing) { issues.append(absence) }
-        if standing.state == .alive, let issue = shared.blockage(of: server) {
+        if locks.isEmpty, let absence = absence(of: status) { issues.append(absence) }
+        if status.state == .alive, let issue = shared.blockage(of: server) {
             issues.append(issue)
         }
-        if let issue = shared.split(of: standing) { issues.append(issue) }
+        if let issue = shared.split(of: status) { issues.append(issue) }
         issues += reported.filter { $0.code.kind == .fault }
         issues += reported.filter { $0.code.kind != .fault }
         issues += channels.compactMap { $0.issue(of: server.name) }
-        if standing.state == .alive, let issue = progress(of: server) { issues.append(issue) }
-        if standing.state == .alive, standing.report?.isBackupOverdue == true {
+        if status.state == .alive, let issue = progress(of: server) { issues.append(issue) }
+        if status.state == .alive, status.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
         // A content status can overtake the report.
         let served: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(own.filter { !served.contains($0.text(.channel)) })
-        let isProven = standing.state == .alive && standing.isReportFresh
+        let isProven = status.state == .alive && status.isReportFresh
         return ServerHealth(
-            standing: standing, issues: issues, channels: channels,
+            status: status, issues: issues, channels: channels,
             unproven: isProven ? [] : everything.subtracting([.link]))
     }
 
-    private func corrected(_ server: ServerFacts, isLocked: Bool) -> ServerStanding {
-        var standing = server.standing
+    private func corrected(_ server: ServerFacts, isLocked: Bool) -> ObservedServer {
+        var status = server.status
         // Each request for the key is a short link, which says nothing about the outage's length.
-        if isLocked, standing.state == .away, let age = standing.reportAge {
-            standing.inStateFor = age
+        if isLocked, status.state == .away, let age = status.reportAge {
+            status.inStateFor = age
         }
         // The centre's backups and local issues are no concern of a site.
         if server.isCentral, !facts.own.isCentral {
-            standing.report?.isBackupOverdue = nil
-            standing.report?.issues = []
+            status.report?.isBackupOverdue = nil
+            status.report?.issues = []
         }
         // Gossip may call the centre alive although no path leads there.
-        if server.isCentral, !facts.own.isCentral, !server.isLinked, standing.state == .alive {
+        if server.isCentral, !facts.own.isCentral, !server.isLinked, status.state == .alive {
             switch facts.centre {
-            case .unreachable: (standing.state, standing.inStateFor) = (.away, nil)
-            case .doubtful: standing.state = .suspect
+            case .unreachable: (status.state, status.inStateFor) = (.away, nil)
+            case .doubtful: status.state = .suspect
             case .reachable, .unknown: break
             }
         }
-        return standing
+        return status
     }
 
     /// A server that has stopped asking and has reported since got its key from a neighbour.
     private func locks(of server: ServerFacts) -> [HealthIssue] {
         server.keyRequests.filter { request in
             request.age <= Self.keyRequestGap
-                || server.standing.reportAge.map { $0 >= request.age } ?? true
+                || server.status.reportAge.map { $0 >= request.age } ?? true
         }
         .map { HealthIssue(.locked, server.name, with: [.address: .text($0.address)]) }
     }
@@ -124,11 +124,11 @@ struct PeerRules: Sendable {
         // A blocked link is the other end's issue, and a seed is harmless once the centre is found.
         let hasCentre = facts.own.isCentral ? !server.isCentral : facts.centre.hasPath
         let offset = clockError(of: server)
-        let troubles = server.standing.troubles.filter {
+        let healthCodes = server.status.healthCodes.filter {
             $0 != .linkBlocked && !($0 == .seedSilent && hasCentre)
                 && !($0 == .clockWrong && offset != nil)
         }
-        var issues = troubles.map { shared.issue(for: $0, of: server.standing) }
+        var issues = healthCodes.map { shared.issue(for: $0, of: server.status) }
         if let offset {
             issues.append(HealthIssue(.clockWrong, server.name, with: [.seconds: .seconds(offset)]))
         }
@@ -137,31 +137,31 @@ struct PeerRules: Sendable {
 
     /// What is missing from the evidence that a responding server has this one's records.
     private func progress(of server: ServerFacts) -> HealthIssue? {
-        let standing = server.standing
-        if let lack = standing.lack, lack.count > Self.lackUsual,
-            !standing.troubles.contains(.behind),
-            server.syncAge ?? standing.inStateFor ?? .zero >= PendingRecords.stallThreshold
+        let status = server.status
+        if let lag = status.lag, lag.count > Self.lagTolerance,
+            !status.healthCodes.contains(.behind),
+            server.syncAge ?? status.inStateFor ?? .zero >= PendingRecords.stallThreshold
         {
-            return HealthIssue(lagOf: standing)
+            return HealthIssue(lagOf: status)
         }
-        guard standing.isReportFresh else {
-            let age: HealthIssue.Value? = standing.reportAge.map { .seconds($0) }
+        guard status.isReportFresh else {
+            let age: HealthIssue.Value? = status.reportAge.map { .seconds($0) }
             return HealthIssue(.silent, server.name, with: [.seconds: age])
         }
-        return standing.lack == nil ? HealthIssue(.syncPending, server.name) : nil
+        return status.lag == nil ? HealthIssue(.syncPending, server.name) : nil
     }
 
-    private func absence(of server: ServerStanding) -> HealthIssue? {
+    private func absence(of server: ObservedServer) -> HealthIssue? {
         switch server.state {
         case .suspect: return HealthIssue(.suspect, server.fullName)
         case .away:
-            var last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            var last = server.report?.healthCodes.filter { $0 != .linkBlocked }.map(\.name) ?? []
             for issue in server.report?.issues ?? []
             where issue.subject.isEmpty && !last.contains(issue.code) {
                 last.append(issue.code)
             }
             var cause: String? = onlineSites.contains(server.site) ? nil : HealthIssue.siteOffline
-            if sitesWithStrandedStock.contains(server.site) {
+            if sitesWithStrandedRights.contains(server.site) {
                 cause = HealthIssue.Code.stockStranded.rawValue
             }
             return HealthIssue(

@@ -22,7 +22,7 @@ package enum HealthState: String, Sendable {
 /// The assessment of one server.
 package struct ServerHealth: Sendable {
     /// Its state, its lag and its last report, corrected by what the rules have found.
-    package let standing: ServerStanding
+    package let status: ObservedServer
     /// The likely root cause comes first.
     package let issues: [HealthIssue]
     /// Its content channels; empty if this server cannot see them.
@@ -35,7 +35,7 @@ package struct ServerHealth: Sendable {
 
     /// Whether it is `unknown` only because it has just appeared, which is no cause for an alarm.
     var awaitsFirstEvidence: Bool {
-        guard standing.state == .alive, let uptime: Duration = standing.inStateFor else {
+        guard status.state == .alive, let uptime: Duration = status.inStateFor else {
             return false
         }
         return state == .unknown && uptime < PendingRecords.stallThreshold
@@ -46,8 +46,8 @@ package struct ServerHealth: Sendable {
         let found = HealthState(issues.filter { $0.code.check == check })
         guard found == .ok else { return found }
         if check == .content, channels.isEmpty { return nil }
-        if check == .certificate, standing.report?.certificateExpiry == nil { return nil }
-        if check == .backup, standing.report?.isBackupOverdue == nil { return nil }
+        if check == .certificate, status.report?.certificateExpiry == nil { return nil }
+        if check == .backup, status.report?.isBackupOverdue == nil { return nil }
         return unproven.contains(check) ? .unknown : .ok
     }
 }

@@ -14,17 +14,17 @@ struct SharedEvidence: Sendable {
 
     init(_ facts: HealthFacts) {
         wallSeconds = facts.wallSeconds
-        note(blockedBy: facts.own.standing)
-        for peer in facts.peers where peer.standing.state == .alive {
-            note(blockedBy: peer.standing)
-            for issue in facts.own.isCentral ? peer.standing.observations : []
+        note(blockedBy: facts.own.status)
+        for peer in facts.peers where peer.status.state == .alive {
+            note(blockedBy: peer.status)
+            for issue in facts.own.isCentral ? peer.status.observations : []
             where observations[issue.subject]?.contains(where: issue.isSameFinding) != true {
                 observations[issue.subject, default: []].append(issue)
             }
         }
     }
 
-    private mutating func note(blockedBy server: ServerStanding) {
+    private mutating func note(blockedBy server: ObservedServer) {
         guard server.isReportFresh, let target = server.report?.blockedNeighbour else { return }
         blocked[target] = blocked[target] ?? server.fullName
     }
@@ -37,7 +37,7 @@ struct SharedEvidence: Sendable {
     }
 
     /// A neighbour's report that it cannot reach a server that responds here.
-    func split(of server: ServerStanding) -> HealthIssue? {
+    func split(of server: ObservedServer) -> HealthIssue? {
         func isSplit(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
         guard server.state == .alive,
             let issue = observations[server.fullName]?.first(where: isSplit)
@@ -50,10 +50,10 @@ struct SharedEvidence: Sendable {
     }
 
     /// The issue for a health code in a server's report, with the details that the report has.
-    func issue(for trouble: ServerReport.Trouble, of server: ServerStanding) -> HealthIssue {
-        guard let code = trouble.code else {
+    func issue(for healthCode: ServerReport.HealthCode, of server: ObservedServer) -> HealthIssue {
+        guard let code = healthCode.code else {
             return HealthIssue(
-                .unknownTrouble, server.fullName, with: [.cause: .text(trouble.name)])
+                .unknownTrouble, server.fullName, with: [.cause: .text(healthCode.name)])
         }
         if code == .behind { return HealthIssue(lagOf: server) }
         if code == .unsent, let unsent = server.unsent {
@@ -72,8 +72,8 @@ struct SharedEvidence: Sendable {
 }
 
 extension HealthIssue {
-    init(lagOf server: ServerStanding) {
-        let count = server.lack?.count ?? 0
+    init(lagOf server: ObservedServer) {
+        let count = server.lag?.count ?? 0
         self.init(.behind, server.fullName, with: [.count: count > 0 ? .count(count) : nil])
     }
 

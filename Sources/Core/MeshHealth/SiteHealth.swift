@@ -16,7 +16,7 @@ package struct SiteHealth: Sendable {
 
     package let site: String
     /// Its members, by name.
-    package let servers: [ServerStanding]
+    package let servers: [ObservedServer]
     /// The most urgent first.
     package let issues: [HealthIssue]
     package let verdict: Verdict
@@ -26,8 +26,8 @@ package struct SiteHealth: Sendable {
     /// - Parameter notices: issues about servers of the site that are not its members.
     init(_ site: String, _ members: [ServerHealth], notices: [HealthIssue]) {
         self.site = site
-        let members = members.sorted { $0.standing.name < $1.standing.name }
-        servers = members.map(\.standing)
+        let members = members.sorted { $0.status.name < $1.status.name }
+        servers = members.map(\.status)
         var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
         let gone = servers.filter { $0.state == .away }
         let isClosed: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
@@ -63,8 +63,8 @@ package struct SiteHealth: Sendable {
     package var certificateExpiry: UInt64? { servers.compactMap(\.report?.certificateExpiry).min() }
 
     /// The largest lag among its servers; nil if the lag of any is unknown.
-    package var lack: Lack? {
-        let all = servers.map(\.lack)
+    package var lag: RecordLag? {
+        let all = servers.map(\.lag)
         guard !all.contains(nil) else { return nil }
         return all.compactMap(\.self).max { $0.count < $1.count }
     }

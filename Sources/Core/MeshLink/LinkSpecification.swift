@@ -97,7 +97,7 @@ extension LinkError: CustomStringConvertible {
             "received version \(version) of the root document from the peer"
         case .root(let reason): "the peer's root document was refused: \(reason)"
         case .rootTooLarge(let peer, let program):
-            "\(peer) runs \(program), which cannot read a key rotation of more than \(Honours.legacyCountMax) documents; upgrade it"
+            "\(peer) runs \(program), which cannot read a key rotation of more than \(Allowlist.legacyCountMax) documents; upgrade it"
         case .badLength(let count): "invalid length \(count)"
         case .badFrame: "a frame was corrupt, replayed or out of order"
         case .badPacking: "a compressed message is corrupt, or compression is not allowed for it"
@@ -107,7 +107,7 @@ extension LinkError: CustomStringConvertible {
     }
 
     /// Whether the connection ended only because a newer root document was transferred.
-    package var isOfRoot: Bool {
+    package var isRootUpdate: Bool {
         switch self {
         case .rootIsOlder, .rootWasTaken: true
         default: false

@@ -73,7 +73,7 @@ package struct Member: Sendable {
     }
 
     /// The address to advertise to others; nil if it is valid only on this network segment.
-    var routable: Address? { address.flatMap { $0.isOfOneSegment ? nil : $0 } }
+    var routable: Address? { address.flatMap { $0.isLinkLocal ? nil : $0 } }
 
     var version: Presence.Version {
         presence?.version ?? Presence.Version(incarnation: 0, counter: 0)
@@ -97,15 +97,15 @@ package enum MembershipEffect: Sendable {
     /// Send an encrypted datagram.
     case datagram(address: Address, [UInt8])
     /// Ping a member on its link.
-    case ask(NodeID)
+    case ping(NodeID)
     /// Send rumours to a member on its link.
-    case tell(NodeID, [Rumour])
+    case gossip(NodeID, [Rumour])
     /// A member's state has changed.
     case changed(NodeID, Member.State)
     /// Request the certificate of an unknown node from the linked member that mentioned it.
     case wantCertificate(NodeID, from: NodeID)
     /// A peer has advertised an address for a member.
-    case told(NodeID, address: Address)
+    case advertised(NodeID, address: Address)
     /// Dial a suspect that cannot be probed by datagram. Report a failure with `dialFailed`.
-    case reach(NodeID)
+    case dial(NodeID)
 }

@@ -28,17 +28,17 @@ struct MemberTable: Sendable {
 
     var sorted: [Member] { members.keys.sorted().compactMap { members[$0] } }
 
-    var roll: Membership.Roll {
-        var roll = Membership.Roll()
+    var summary: Membership.Summary {
+        var summary = Membership.Summary()
         for (node, member) in members {
             switch member.state {
-            case .alive, .suspect: if isSameSite(member) { roll.neighbours.append(node) }
-            case .left, .revoked: roll.gone.insert(node)
+            case .alive, .suspect: if isSameSite(member) { summary.neighbours.append(node) }
+            case .left, .revoked: summary.departed.insert(node)
             case .away: break
             }
         }
-        roll.neighbours.sort()
-        return roll
+        summary.neighbours.sort()
+        return summary
     }
 
     /// log₁₀ of the number of members and this node, interpolated linearly between powers of ten

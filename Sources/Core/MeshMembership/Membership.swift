@@ -26,11 +26,11 @@ package struct Membership: Sendable {
     }
 
     /// The members that content distribution cares about. It is read every second.
-    package struct Roll: Sendable {
+    package struct Summary: Sendable {
         /// The alive and suspect members of this site, sorted.
         package var neighbours: [NodeID] = []
         /// The members of all sites that have left or are revoked.
-        package var gone: Set<NodeID> = []
+        package var departed: Set<NodeID> = []
     }
 
     package let identity: Identity
@@ -79,7 +79,7 @@ package struct Membership: Sendable {
     /// All members except this node, in constant time.
     package var byNode: [NodeID: Member] { table.members }
 
-    package var roll: Roll { table.roll }
+    package var summary: Summary { table.summary }
 
     /// Whether the site has too many members for a full mesh of links.
     package var isLargeSite: Bool { table.overlay.isLargeSite }
@@ -105,7 +105,7 @@ package struct Membership: Sendable {
     package var gateway: NodeID { election.winner(own: presence, table: table) }
 
     /// Whether the gateway is a neighbour that claims an uplink and is not bypassed.
-    package var isRelieved: Bool {
+    package var hasOtherGateway: Bool {
         let gateway: NodeID = gateway
         return claimsUplink(gateway) && !election.isBypassed(gateway)
     }
@@ -139,8 +139,10 @@ package struct Membership: Sendable {
         guard table.insert(member) else { return counters.add(.nameCollision) }
         detector.add(node, now: now)
         let (presences, vouches) = deferred.take(node)
-        for one in presences { receive(one.presence, at: one.address, from: one.sender, now: now) }
-        for one in vouches { receive(one.vouch, from: one.sender, now: now) }
+        for entry in presences {
+            receive(entry.presence, at: entry.address, from: entry.sender, now: now)
+        }
+        for entry in vouches { receive(entry.vouch, from: entry.sender, now: now) }
     }
 
     /// Marks a member as left, whatever it announces, because another node has taken its name.
@@ -229,15 +231,15 @@ package struct Membership: Sendable {
     }
 
     /// Installs the datagram keys that were exchanged on a link.
-    package mutating func keyed(_ node: NodeID, sends: Bytes32?, receives: Bytes32?) {
+    package mutating func setKeys(_ node: NodeID, sends: Bytes32?, receives: Bytes32?) {
         guard table[node] != nil else { return }
-        if let sends { keys.send(to: node, under: sends) }
-        if let receives { keys.receive(from: node, under: receives) }
+        if let sends { keys.setSendKey(for: node, using: sends) }
+        if let receives { keys.addReceiveKey(for: node, using: receives) }
     }
 
     /// Records authenticated traffic from a member itself. It shows only one direction, so a
     /// suspect that this node probes stays suspect until it responds.
-    package mutating func heard(_ node: NodeID, now: Instant) {
+    package mutating func recordTraffic(_ node: NodeID, now: Instant) {
         guard isProbedSuspect(node) else { return responded(node, now: now) }
         detector.recordProof(of: node, now: now)
         _ = table.recordContact(with: node, now: now)
@@ -251,10 +253,12 @@ package struct Membership: Sendable {
 
     /// Records that a linked member of another site leaves a ping unanswered, or answers again.
     /// The members that it reports are in doubt for as long.
-    package mutating func note(_ node: NodeID, isSilent: Bool, now: Instant) {
+    package mutating func setSilence(_ node: NodeID, isSilent: Bool, now: Instant) {
         guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
         else { return }
-        for one in [node] + remote.subjects(reportedBy: node) { reviewRemote(one, now: now) }
+        for subject in [node] + remote.subjects(reportedBy: node) {
+            reviewRemote(subject, now: now)
+        }
     }
 
     // MARK: Failure detection
@@ -287,12 +291,12 @@ package struct Membership: Sendable {
     package mutating func receive(_ datagram: [UInt8], from host: String, now: Instant) {
         let sender: NodeID
         let message: ProbeMessage
-        do { (sender, message) = try keys.openMessage(datagram) } catch {
+        do { (sender, message) = try keys.decryptMessage(datagram) } catch {
             return counters.add(MembershipEvent(error))
         }
         // A link to the member's previous address may hang.
         if table.move(sender, to: host), table[sender]?.isLinked == true {
-            effects.append(.ask(sender))
+            effects.append(.ping(sender))
         }
         // A member that receives nothing still sends requests, so only a response brings it back.
         let isRequest: Bool = message.kind == .ping || message.kind == .pingRequest
@@ -302,9 +306,9 @@ package struct Membership: Sendable {
             if !isRequest {
                 responded(sender, now: now)
             } else if !isProbedSuspect(sender) {
-                heard(sender, now: now)
+                recordTraffic(sender, now: now)
             }
-            for rumour in message.rumours { hear(rumour, from: sender, now) }
+            for rumour in message.rumours { receiveRumour(rumour, from: sender, now) }
         }
         perform(detector.receive(message, from: sender, peers: peers, now: now), now: now)
     }
@@ -312,9 +316,9 @@ package struct Membership: Sendable {
     /// Reports that the connection for a `dial` effect failed.
     ///
     /// - Parameter hostAnswered: whether the host answered, but was busy or another server.
-    package mutating func unreachable(_ node: NodeID, isHostThere: Bool, now: Instant) {
+    package mutating func dialFailed(_ node: NodeID, hostAnswered: Bool, now: Instant) {
         perform(
-            detector.dialFailed(node, hostAnswered: isHostThere, peers: peers, now: now), now: now)
+            detector.dialFailed(node, hostAnswered: hostAnswered, peers: peers, now: now), now: now)
     }
 
     private mutating func perform(_ actions: [FailureDetector.Action], now: Instant) {
@@ -336,7 +340,7 @@ package struct Membership: Sendable {
         guard let member = table[node], let address = member.address else { return }
         var message: ProbeMessage = message
         if message.rumours.isEmpty { message.rumours = gossip.piggyback(for: member, table: table) }
-        guard let datagram = keys.seal(message.encoded, to: node) else { return }
+        guard let datagram = keys.encrypt(message.encoded, to: node) else { return }
         effects.append(.datagram(address: address, datagram))
     }
 
@@ -347,7 +351,7 @@ package struct Membership: Sendable {
     // MARK: Gossip
 
     /// Handles a rumour from a datagram or a link.
-    package mutating func hear(_ rumour: Rumour, from sender: NodeID, _ now: Instant) {
+    package mutating func receiveRumour(_ rumour: Rumour, from sender: NodeID, _ now: Instant) {
         switch rumour {
         case .presence(let presence, let address):
             receive(presence, at: address, from: sender, now: now)
@@ -402,7 +406,7 @@ package struct Membership: Sendable {
         // A member does not know at which address others reach it.
         if sender != node, let address, member.host == nil {
             table.move(node, to: address.host)
-            effects.append(.told(node, address: address))
+            effects.append(.advertised(node, address: address))
         }
         if let state = table.state(of: member, after: presence, isNew: isNew) {
             transition(node, to: state, now: now)
@@ -428,7 +432,7 @@ package struct Membership: Sendable {
         } else if hasRestarted, sender != member.node {
             // The link is still up, so the later incarnation is a clone of the member's machine.
             // The member must supersede it before its own presences count again.
-            effects.append(.tell(member.node, [.presence(presence, address: nil)]))
+            effects.append(.gossip(member.node, [.presence(presence, address: nil)]))
         }
     }
 
@@ -488,7 +492,7 @@ package struct Membership: Sendable {
             guard table[sender]?.isLinked == true else { return }
             effects += nodes.map { .wantCertificate($0, from: sender) }
         case .stale(let correction):
-            if let correction { effects.append(.tell(sender, [.vouch(correction)])) }
+            if let correction { effects.append(.gossip(sender, [.vouch(correction)])) }
             counters.add(.rumourOld)
         case .rejected(let event): counters.add(event)
         case .ignored: break

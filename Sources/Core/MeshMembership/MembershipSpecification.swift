@@ -9,8 +9,8 @@ package enum MembershipSpecification {
     /// The unencrypted header has the version, the key ID and the counter.
     package static let headerByteCount = 17
     /// The size of the authentication tag.
-    package static let sealByteCount = 16
-    package static let payloadBytesMax = datagramBytesMax - headerByteCount - sealByteCount
+    package static let tagByteCount = 16
+    package static let payloadBytesMax = datagramBytesMax - headerByteCount - tagByteCount
     /// The maximum number of gossip items in a datagram or message. A longer list is refused.
     package static let rumoursMax = 64
     /// The size limit of an address in gossip.
@@ -43,24 +43,24 @@ package struct MembershipTuning: Sendable {
     /// How many confirmations reduce the suspicion timeout to its minimum.
     package var accusers = 3
     /// How long a neighbour counts as alive on gossip alone before it is probed.
-    package var strangerMax = Duration.seconds(5)
+    package var unverifiedTimeout = Duration.seconds(5)
     /// How long relayed acks are trusted after a member's last own proof of liveness.
     package var relayTrust = Duration.seconds(10)
     /// How long the member then has to supply a new proof.
-    package var proofPatience = Duration.seconds(3)
+    package var proofTimeout = Duration.seconds(3)
     /// The timeout of a dial to a suspect.
-    package var reachMax = Duration.seconds(10)
+    package var dialTimeout = Duration.seconds(10)
     /// The worst local health score. Probe timeouts are multiplied by one plus the score.
     package var healthMax = 8
     /// A longer gap between ticks means that this process was paused, and must not blame its peers.
     package var pauseMax = Duration.seconds(3)
     /// The initial backoff between probes of an unreachable member. It doubles each time.
-    package var awayPause = Duration.seconds(2)
-    package var awayPauseMax = Duration.seconds(60)
+    package var awayBackoff = Duration.seconds(2)
+    package var awayBackoffMax = Duration.seconds(60)
     /// The minimum time between two refutations of accusations against this node.
-    package var refutePause = Duration.milliseconds(200)
+    package var refutationInterval = Duration.milliseconds(200)
     /// A rumour is piggybacked this many times per decimal digit of the number of members.
-    package var retellings = 4
+    package var retransmitFactor = 4
     /// The maximum number of rumours that wait to be piggybacked.
     package var rumoursWaiting = 4096
     /// The maximum number of vouches that wait for a certificate.

@@ -10,7 +10,7 @@ internal import MeshCrypto
 /// Construction of Random Expander Networks", INFOCOM 2003). Each member has up to eight links, any
 /// two members are few hops apart, and a departure changes only the neighbours' links.
 struct Overlay: Sendable {
-    private struct Seat: Sendable {
+    private struct Entry: Sendable {
         let position: UInt64
         let node: NodeID
 
@@ -21,7 +21,7 @@ struct Overlay: Sendable {
 
     private let own: NodeID
     private let site: String
-    private var rings: [[Seat]]
+    private var rings: [[Entry]]
     private var positions: [NodeID: [UInt64]] = [:]
     /// This node's own neighbours.
     private(set) var neighbours: Set<NodeID> = []
@@ -49,18 +49,18 @@ struct Overlay: Sendable {
 
     mutating func insert(_ node: NodeID) {
         guard positions[node] == nil else { return }
-        let seats = hashes(of: node)
-        positions[node] = seats
-        for (ring, position) in seats.enumerated() {
+        let ringPositions = hashes(of: node)
+        positions[node] = ringPositions
+        for (ring, position) in ringPositions.enumerated() {
             let index = index(ring, position, node: node)
-            rings[ring].insert(Seat(position: position, node: node), at: index)
+            rings[ring].insert(Entry(position: position, node: node), at: index)
         }
         neighbours = neighbours(of: own)
     }
 
     mutating func remove(_ node: NodeID) {
-        guard node != own, let seats = positions.removeValue(forKey: node) else { return }
-        for (ring, position) in seats.enumerated() {
+        guard node != own, let ringPositions = positions.removeValue(forKey: node) else { return }
+        for (ring, position) in ringPositions.enumerated() {
             let index = index(ring, position, node: node)
             if index < rings[ring].count, rings[ring][index].node == node {
                 rings[ring].remove(at: index)
@@ -93,12 +93,12 @@ struct Overlay: Sendable {
     func neighbours(of node: NodeID) -> Set<NodeID> {
         var found: Set<NodeID> = []
         for (ring, position) in hashes(of: node).enumerated() {
-            let seats = rings[ring]
-            guard !seats.isEmpty else { continue }
+            let entries = rings[ring]
+            guard !entries.isEmpty else { continue }
             let index = index(ring, position, node: node)
-            let isThere = index < seats.count && seats[index].node == node
-            found.insert(seats[(index + seats.count - 1) % seats.count].node)
-            found.insert(seats[(isThere ? index + 1 : index) % seats.count].node)
+            let isMember = index < entries.count && entries[index].node == node
+            found.insert(entries[(index + entries.count - 1) % entries.count].node)
+            found.insert(entries[(isMember ? index + 1 : index) % entries.count].node)
         }
         found.remove(node)
         return found

@@ -15,7 +15,7 @@ struct OwnPresence: Sendable {
         _ identity: Membership.Identity, incarnation: Incarnation, port: UInt16, priority: UInt8,
         tuning: MembershipTuning
     ) {
-        (key, mesh, refutationInterval) = (identity.key, identity.mesh, tuning.refutePause)
+        (key, mesh, refutationInterval) = (identity.key, identity.mesh, tuning.refutationInterval)
         presence = Presence(
             key: key, mesh: mesh, version: .init(incarnation: incarnation.value, counter: 1),
             status: .alive, wan: .untried, priority: priority, port: port)

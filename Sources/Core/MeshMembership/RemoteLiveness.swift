@@ -105,11 +105,11 @@ struct RemoteLiveness: Sendable {
             || (isPartitioned && member.isCentral && member.presence?.status == .left)
     }
 
-    private func firstHandStatus(of member: Member) -> Vouch.Word {
-        if member.isLinked { return silent.contains(member.node) ? .silent : .there }
+    private func firstHandStatus(of member: Member) -> Vouch.Status {
+        if member.isLinked { return silent.contains(member.node) ? .silent : .reachable }
         let reporters: Set<NodeID> = reporters(of: member.node)
-        if reporters.isEmpty { return .gone }
-        return reporters.isSubset(of: silent) ? .silent : .there
+        if reporters.isEmpty { return .unreachable }
+        return reporters.isSubset(of: silent) ? .silent : .reachable
     }
 
     // MARK: Vouches
@@ -172,9 +172,9 @@ struct RemoteLiveness: Sendable {
 
     /// Whether a neighbour vouches for central servers, and for all of them as silent.
     func isCentreSilent(at voucher: NodeID, table: MemberTable) -> Bool {
-        let statuses: [Vouch.Word] = received.values.compactMap { $0[voucher] }
-            .filter { table[$0.subject]?.isCentral == true && isValid($0, table) }.map(\.word)
-        return statuses.contains(.silent) && !statuses.contains(.there)
+        let statuses: [Vouch.Status] = received.values.compactMap { $0[voucher] }
+            .filter { table[$0.subject]?.isCentral == true && isValid($0, table) }.map(\.status)
+        return statuses.contains(.silent) && !statuses.contains(.reachable)
     }
 
     private func validVouches(_ subject: NodeID, _ table: MemberTable) -> [Vouch] {
@@ -183,7 +183,7 @@ struct RemoteLiveness: Sendable {
 
     /// A vouch expires when its voucher fails or restarts.
     private func isValid(_ vouch: Vouch, _ table: MemberTable) -> Bool {
-        guard vouch.word != .gone, let voucher = table[vouch.node] else { return false }
+        guard vouch.status != .unreachable, let voucher = table[vouch.node] else { return false }
         return table.isSameSite(voucher) && voucher.isActive
             && vouch.version.incarnation >= voucher.version.incarnation
     }
@@ -194,22 +194,22 @@ struct RemoteLiveness: Sendable {
     ///
     /// - Parameter incarnation: this node's.
     mutating func review(_ member: Member, incarnation: UInt64, table: MemberTable) -> Verdict {
-        let status: Vouch.Word = firstHandStatus(of: member)
+        let status: Vouch.Status = firstHandStatus(of: member)
         let vouches: [Vouch] = validVouches(member.node, table)
         var verdict = Verdict(
             vouchers: (reporters(of: member.node) + vouches.map(\.node)).sorted(),
-            isDoubtful: status != .there && !vouches.contains { $0.word == .there })
-        let previous: Vouch.Word = issued[member.node]?.word ?? .gone
+            isDoubtful: status != .reachable && !vouches.contains { $0.status == .reachable })
+        let previous: Vouch.Status = issued[member.node]?.status ?? .unreachable
         if status != previous, member.presence != nil {
             counter = counter == .max ? .max : counter + 1
             verdict.vouch = Vouch(
                 key: key, mesh: mesh, version: .init(incarnation: incarnation, counter: counter),
                 subject: member.node, status)
-            verdict.isNewlyReachable = previous == .gone
+            verdict.isNewlyReachable = previous == .unreachable
             issued[member.node] = verdict.vouch
         }
         guard member.claimsAlive else { return verdict }
-        let isReachable: Bool = status != .gone || !vouches.isEmpty
+        let isReachable: Bool = status != .unreachable || !vouches.isEmpty
         if isReachable, member.state != .left { verdict.state = .alive }
         if !isReachable, member.state == .alive { verdict.state = .away }
         return verdict

@@ -14,7 +14,7 @@ package struct CSVWriter: Sendable {
             if case .text(let text) = value {
                 append(text, to: &bytes)
             } else {
-                bytes += value.words.utf8
+                bytes += value.plainText.utf8
             }
         }
         // Readers skip an empty line.

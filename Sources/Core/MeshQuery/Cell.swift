@@ -36,13 +36,14 @@ package struct Cell: Hashable, Sendable {
         case (.any, .bool), (.boolean, .bool): self.init(value, .boolean)
         case (.any, _), (.number, .integer), (.number, .number): self.init(value, .plain)
         case (.text, _):
-            self.init(.text(value.words), Self.isLocalDate(value.words) ? .localDate : .plain)
+            self.init(
+                .text(value.plainText), Self.isLocalDate(value.plainText) ? .localDate : .plain)
         case (_, .text(let text)) where text.trimmed.isEmpty: self.init(.null, .null)
         case (.number, _):
-            let shape: Shape = Self.mayBeGrouped(value.words) ? .ambiguousNumber : .plain
-            self = Scalar(decimal: value.words).map { Cell($0, shape) } ?? Cell(.null, .invalid)
+            let shape: Shape = Self.mayBeGrouped(value.plainText) ? .ambiguousNumber : .plain
+            self = Scalar(decimal: value.plainText).map { Cell($0, shape) } ?? Cell(.null, .invalid)
         case (.boolean, _):
-            let flag = Self.booleans[value.words.trimmed.lowercased()]
+            let flag = Self.booleans[value.plainText.trimmed.lowercased()]
             self = flag.map { Cell(.bool($0), .boolean) } ?? Cell(.null, .invalid)
         }
     }

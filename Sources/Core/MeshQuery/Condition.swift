@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A predicate on the value of one field.
-package enum Test: Hashable, Sendable {
+package enum FieldTest: Hashable, Sendable {
     /// A range operator. Values of different types are neither equal nor ordered.
-    package enum Order: Hashable, Sendable {
+    package enum Comparison: Hashable, Sendable {
         case less, atMost, more, atLeast
     }
 
     case equals(Scalar)
-    case compares(Order, Scalar)
+    case compares(Comparison, Scalar)
     /// Compares numbers and numeric text by value: digits in a URL may stand for either.
-    case comparesDigits(Order, Scalar)
+    case comparesDigits(Comparison, Scalar)
     case among([Scalar])
     /// Text with this prefix.
     case begins(String)
@@ -48,12 +48,12 @@ package indirect enum Condition: Hashable, Sendable {
     case any([Condition])
     case not(Condition)
     /// If the path leads through a list, any one element may pass the test.
-    case field(FieldPath, Test)
+    case field(FieldPath, FieldTest)
     /// One element of the list must satisfy the whole condition, whose paths are relative to it.
     case element([String], Condition)
 
     /// Matches every record.
-    package static let nothing = Condition.all([])
+    package static let matchAll = Condition.all([])
 
     /// The full paths of the tested fields, as an index definition lists them.
     package var paths: Set<FieldPath> { Set(uses.map(\.path)) }
@@ -91,7 +91,7 @@ package indirect enum Condition: Hashable, Sendable {
 /// What a query does with a field. Index advice and warnings depend on it.
 package struct FieldUse: Sendable {
     package enum Purpose: Hashable, Sendable {
-        case test(Test)
+        case test(FieldTest)
         case sort, facet, joinKey
         /// Unknown, as for a column in SQL.
         case any
@@ -105,5 +105,5 @@ package struct FieldUse: Sendable {
         self.purpose = purpose
     }
 
-    var test: Test? { if case .test(let test) = purpose { test } else { nil } }
+    var test: FieldTest? { if case .test(let test) = purpose { test } else { nil } }
 }

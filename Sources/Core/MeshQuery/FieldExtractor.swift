@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// The indexed values of one record.
-package struct Extract: Sendable {
+package struct ExtractedFields: Sendable {
     /// One cell for each of `FieldExtractor.fields`.
     package var fields: [Cell]
     /// The values of fields that hold a list although their path has no `[]`.
@@ -15,7 +15,7 @@ package struct Extract: Sendable {
 }
 
 /// Extracts the indexed fields from a JSON record, in one pass over its bytes.
-package struct Extraction: Sendable {
+package struct FieldExtractor: Sendable {
     /// A list, and the indexed fields of its elements.
     package struct List: Hashable, Sendable {
         package let path: [String]
@@ -74,8 +74,8 @@ package struct Extraction: Sendable {
     }
 
     /// If the bytes are not valid JSON, all fields are reported as missing.
-    package func extract(_ bytes: [UInt8]) -> Extract {
-        let empty = Extract(
+    package func extract(_ bytes: [UInt8]) -> ExtractedFields {
+        let empty = ExtractedFields(
             fields: Array(repeating: Cell(.null, .missing), count: fields.count),
             elements: Array(repeating: [], count: lists.count),
             texts: Array(repeating: "", count: textCount))
@@ -91,7 +91,8 @@ package struct Extraction: Sendable {
 
     /// Reads the value of a member. Each element of a list is read as if it were that value.
     private func read(
-        _ json: inout StrictJSON, _ node: Node, in context: Context, into found: inout Extract
+        _ json: inout StrictJSON, _ node: Node, in context: Context,
+        into found: inout ExtractedFields
     ) throws(StrictJSON.Failure) {
         guard json.kind == .array else {
             // A single value where a list is expected counts as its only element.
@@ -109,7 +110,7 @@ package struct Extraction: Sendable {
 
     private func readItem(
         _ json: inout StrictJSON, _ node: Node, elementOf list: Int?, in context: Context,
-        into found: inout Extract
+        into found: inout ExtractedFields
     ) throws(StrictJSON.Failure) {
         var context = context
         if let list {
@@ -138,12 +139,12 @@ package struct Extraction: Sendable {
         case .text, .bool, .null:
             let value = try Scalar(reading: &json)
             store(node, in: context, into: &found) { Cell(value, as: $0) }
-            if let text = node.text { found.texts[text] += value.words + " " }
+            if let text = node.text { found.texts[text] += value.plainText + " " }
         }
     }
 
     private func store(
-        _ node: Node, in context: Context, into found: inout Extract,
+        _ node: Node, in context: Context, into found: inout ExtractedFields,
         cell: (IndexDefinition.Kind) -> Cell
     ) {
         for field in node.fields {
@@ -155,7 +156,7 @@ package struct Extraction: Sendable {
     }
 
     private func setElementFields(
-        of node: Node, in context: Context, into found: inout Extract,
+        of node: Node, in context: Context, into found: inout ExtractedFields,
         cell: (IndexDefinition.Kind) -> Cell
     ) {
         for (list, field) in node.elementFields {

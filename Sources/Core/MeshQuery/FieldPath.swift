@@ -46,9 +46,9 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Parses a path in a query.
-    package static func parse(_ text: String) throws(QueryRefusal) -> FieldPath {
+    package static func parse(_ text: String) throws(QueryError) -> FieldPath {
         guard let path = FieldPath(text) else {
-            throw QueryRefusal(
+            throw QueryError(
                 "'\(text)' is not a valid field path; put a name with . , or : in double quotes")
         }
         return path

@@ -3,7 +3,7 @@
 /// Reads conditions from the parameters of a URL, with the operators of PostgREST: `price=lt.4000`.
 package enum FilterReader {
     private static let valuesMax = 200
-    private static let ranges: [String: Test.Order] = [
+    private static let ranges: [String: FieldTest.Comparison] = [
         "lt": .less, "lte": .atMost, "gt": .more, "gte": .atLeast,
     ]
 
@@ -15,7 +15,7 @@ package enum FilterReader {
     ///   - kind: the declared type of a field, which decides what the operand means.
     package static func condition(
         _ name: String, _ text: String, kind: (FieldPath) -> IndexDefinition.Kind?
-    ) throws(QueryRefusal) -> Condition {
+    ) throws(QueryError) -> Condition {
         let path = try FieldPath.parse(name)
         var (rest, isNegated) = (text.utf8[...], false)
         while rest.starts(with: "not.".utf8) {
@@ -23,7 +23,7 @@ package enum FilterReader {
             isNegated.toggle()
         }
         guard let dot = rest.firstIndex(of: UInt8(ascii: ".")) else {
-            throw QueryRefusal(
+            throw QueryError(
                 "\(path)=\(text): the operator is missing; for equality, use \(path)=eq.\(text)")
         }
         let word = String(Substring(rest[..<dot]))
@@ -32,12 +32,12 @@ package enum FilterReader {
             let kind = kind(path) ?? (path == .key || path == .site ? .text : .any)
             let field = Condition.field(path, try test(word, operand, kind: kind))
             return isNegated != (word == "neq") ? .not(field) : field
-        } catch { throw QueryRefusal("\(path)=\(text): \(error)") }
+        } catch { throw QueryError("\(path)=\(text): \(error)") }
     }
 
     private static func test(
         _ word: String, _ operand: String, kind: IndexDefinition.Kind
-    ) throws(QueryRefusal) -> Test {
+    ) throws(QueryError) -> FieldTest {
         if let order = ranges[word] {
             guard kind == .any, let number = Scalar(decimal: operand) else {
                 return .compares(order, values(operand, kind)[0])
@@ -56,30 +56,30 @@ package enum FilterReader {
             if operand == "null" { return .isNull }
             if operand == "invalid" { return .isInvalid }
             if let flag = Bool(operand) { return .equals(.bool(flag)) }
-            throw QueryRefusal("'is' takes null, true, false or invalid")
+            throw QueryError("'is' takes null, true, false or invalid")
         default:
-            throw QueryRefusal(
+            throw QueryError(
                 "unknown operator '\(word)'; use eq, neq, lt, lte, gt, gte, in, is, like, ilike, match or not"
             )
         }
     }
 
     /// Splits `(a,"b,c",d)`. The items keep their quotes.
-    private static func items(_ text: String) throws(QueryRefusal) -> [String] {
+    private static func items(_ text: String) throws(QueryError) -> [String] {
         guard text.utf8.first == UInt8(ascii: "("), text.utf8.last == UInt8(ascii: ")") else {
-            throw QueryRefusal("expected a list such as (one,two)")
+            throw QueryError("expected a list such as (one,two)")
         }
         let inner = String(Substring(text.utf8.dropFirst().dropLast()))
         let items = inner.isEmpty ? [] : try split(inner)
         guard items.count <= valuesMax else {
-            throw QueryRefusal("a list can have at most \(valuesMax) values")
+            throw QueryError("a list can have at most \(valuesMax) values")
         }
         return items
     }
 
-    private static func split(_ text: String) throws(QueryRefusal) -> [String] {
+    private static func split(_ text: String) throws(QueryError) -> [String] {
         guard let parts = text.splitOutsideQuotes(at: ",") else {
-            throw QueryRefusal("'\(text)': unterminated quote")
+            throw QueryError("'\(text)': unterminated quote")
         }
         return parts
     }
@@ -96,12 +96,12 @@ package enum FilterReader {
     }
 
     /// Reads `price.desc,name`.
-    package static func orders(_ text: String) throws(QueryRefusal) -> [Query.Order] {
+    package static func orders(_ text: String) throws(QueryError) -> [Query.Order] {
         let parts = try split(text)
         guard parts.count <= Query.ordersMax else {
-            throw QueryRefusal("a query can sort by at most \(Query.ordersMax) fields")
+            throw QueryError("a query can sort by at most \(Query.ordersMax) fields")
         }
-        return try parts.map { part throws(QueryRefusal) in
+        return try parts.map { part throws(QueryError) in
             var words = part.splitOutsideQuotes(at: ".") ?? [part]
             let isDirected = words.count > 1 && ["asc", "desc"].contains(words.last)
             let direction = isDirected ? words.removeLast() : nil
@@ -111,11 +111,11 @@ package enum FilterReader {
 
     /// Parses `name,price`, and drops duplicates.
     package static func paths(
-        _ text: String, atMost most: Int = Query.fieldsMax
-    ) throws(QueryRefusal) -> [FieldPath] {
+        _ text: String, atMost limit: Int = Query.fieldsMax
+    ) throws(QueryError) -> [FieldPath] {
         let paths = try split(text).map(FieldPath.parse).distinct
-        guard paths.count <= most else {
-            throw QueryRefusal("too many fields; the limit is \(most)")
+        guard paths.count <= limit else {
+            throw QueryError("too many fields; the limit is \(limit)")
         }
         return paths
     }

@@ -14,7 +14,7 @@ package enum IndexAdvice {
         adding missing: Query.Missing, to known: IndexDefinition?, samples: [[UInt8]]
     ) -> IndexDefinition {
         let paths = missing.fields
-        let probe = Extraction(IndexDefinition(fields: paths.map { .init($0) }))
+        let probe = FieldExtractor(IndexDefinition(fields: paths.map { .init($0) }))
         let extracts = samples.map(probe.extract)
         let added = paths.map { path in
             let uses = missing.uses.filter { $0.path == path }
@@ -24,7 +24,7 @@ package enum IndexAdvice {
         return IndexDefinition(
             fields: (known?.fields ?? []) + added,
             texts: missing.needsText ? textFields(in: samples) : known?.texts ?? [],
-            parts: known?.parts ?? .words, locale: known?.locale)
+            tokenizer: known?.tokenizer ?? .words, locale: known?.locale)
     }
 
     /// The shell command that creates an index.
@@ -36,7 +36,7 @@ package enum IndexAdvice {
         for text in definition.texts.map(\.description) {
             words += text.hasPrefix("-") ? ["--text=\(text)"] : ["--text", text]
         }
-        if definition.parts == .trigrams { words.append("--trigrams") }
+        if definition.tokenizer == .trigrams { words.append("--trigrams") }
         if let locale = definition.locale { words += ["--locale", locale] }
         if needsSeparator { words += ["--"] + fields }
         return words.map(shellWord).joined(separator: " ")
@@ -50,7 +50,7 @@ package enum IndexAdvice {
         return "'" + word.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
     }
 
-    private static func kind(for tests: [Test], _ cells: [Cell]) -> IndexDefinition.Kind {
+    private static func kind(for tests: [FieldTest], _ cells: [Cell]) -> IndexDefinition.Kind {
         let operands = tests.flatMap(\.operands).filter { $0 != .null }
         let texts = cells.filter { $0.value.isText && $0.shape != .plain }
         func allFit(_ values: [Scalar], _ kind: IndexDefinition.Kind) -> Bool {
@@ -68,7 +68,7 @@ package enum IndexAdvice {
         }
         if tests.contains(where: \.isRange) {
             // `at=gte.2026` is meant for ISO 8601 dates.
-            let areDates = !texts.isEmpty && texts.allSatisfy { isISODate($0.value.words) }
+            let areDates = !texts.isEmpty && texts.allSatisfy { isISODate($0.value.plainText) }
             return areDates ? .text : .number
         }
         if hasLongIntegers { return .text }
@@ -79,7 +79,7 @@ package enum IndexAdvice {
             let comparesNumbers = !operands.isEmpty && operands.allSatisfy(\.isNumber)
             return comparesNumbers ? .text : .any
         }
-        return texts.contains(where: \.value.words.isCode) ? .text : .number
+        return texts.contains(where: \.value.plainText.isNumericCode) ? .text : .number
     }
 
     private static func isISODate(_ text: String) -> Bool {
@@ -109,9 +109,9 @@ package enum IndexAdvice {
     }
 }
 
-extension Extraction {
+extension FieldExtractor {
     /// Every value that a record has for a field.
-    package func cells(of path: FieldPath, in extract: Extract) -> [Cell] {
+    package func cells(of path: FieldPath, in extract: ExtractedFields) -> [Cell] {
         if let field = fields.firstIndex(where: { $0.path == path }) {
             return [extract.fields[field]]
                 + extract.members.filter { $0.field == field }.map(\.cell)

@@ -47,7 +47,7 @@ package struct IndexDefinition: Hashable, Sendable {
     }
 
     /// How text is split into tokens for full-text search.
-    package enum Parts: String, Sendable {
+    package enum Tokenizer: String, Sendable {
         /// Words, matched by prefix. This suits languages that put spaces between words.
         case words
         /// Every sequence of three characters.
@@ -57,17 +57,18 @@ package struct IndexDefinition: Hashable, Sendable {
     package let fields: [Field]
     /// The fields that full-text search covers.
     package let texts: [FieldPath]
-    package let parts: Parts
+    package let tokenizer: Tokenizer
     /// The BCP 47 tag of the collation; nil for the order that most languages share.
     package let locale: String?
 
     /// The caller must check the limits, and that no field is listed twice.
     package init(
-        fields: [Field], texts: [FieldPath] = [], parts: Parts = .words, locale: String? = nil
+        fields: [Field], texts: [FieldPath] = [], tokenizer: Tokenizer = .words,
+        locale: String? = nil
     ) {
         self.fields = fields
         self.texts = texts
-        self.parts = parts
+        self.tokenizer = tokenizer
         self.locale = locale
     }
 
@@ -78,7 +79,7 @@ package struct IndexDefinition: Hashable, Sendable {
         }
         let rest = locale.map { ",\"locale\":\($0.quoted)" } ?? ""
         let text =
-            "{\"fields\":\(list(fields)),\"text\":\(list(texts)),\"parts\":\"\(parts)\"\(rest)}"
+            "{\"fields\":\(list(fields)),\"text\":\(list(texts)),\"parts\":\"\(tokenizer)\"\(rest)}"
         return Array(text.utf8)
     }
 
@@ -86,27 +87,27 @@ package struct IndexDefinition: Hashable, Sendable {
     package var baseline: IndexDefinition {
         IndexDefinition(
             fields: fields.filter(\.path.isPlain).map { $0.kind == .boolean ? Field($0.path) : $0 },
-            texts: texts.filter(\.isPlain), parts: parts)
+            texts: texts.filter(\.isPlain), tokenizer: tokenizer)
     }
 
-    package struct Refusal: Error, Equatable, CustomStringConvertible {
+    package struct ParseError: Error, Equatable, CustomStringConvertible {
         package let description: String
     }
 
-    package init(decoding bytes: [UInt8]) throws(Refusal) {
+    package init(decoding bytes: [UInt8]) throws(ParseError) {
         do {
             try StrictJSON.check(bytes)
             var json = try StrictJSON(bytes)
             self = try Self.read(&json)
         } catch let failure as StrictJSON.Failure {
-            throw Refusal(description: "byte \(failure.offset): \(failure.reason)")
-        } catch let refusal as Refusal {
+            throw ParseError(description: "byte \(failure.offset): \(failure.reason)")
+        } catch let refusal as ParseError {
             throw refusal
-        } catch { throw Refusal(description: "\(error)") }
+        } catch { throw ParseError(description: "\(error)") }
     }
 
     private static func read(_ json: inout StrictJSON) throws -> IndexDefinition {
-        var (fields, texts, parts): ([Field], [FieldPath], Parts) = ([], [], .words)
+        var (fields, texts, tokenizer): ([Field], [FieldPath], Tokenizer) = ([], [], .words)
         var locale: String?
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
@@ -114,7 +115,7 @@ package struct IndexDefinition: Hashable, Sendable {
             case "fields":
                 fields = try list(&json, atMost: fieldsMax) {
                     guard let field = Field($0) else {
-                        throw Refusal(
+                        throw ParseError(
                             description:
                                 "'\($0)' is not a valid field; use a path with an optional :number, :text or :boolean, and put a name that contains a colon in double quotes"
                         )
@@ -124,38 +125,39 @@ package struct IndexDefinition: Hashable, Sendable {
             case "text":
                 texts = try list(&json, atMost: textsMax) {
                     guard let path = FieldPath($0), path.list == nil, !path.isBuiltIn else {
-                        throw Refusal(description: "'\($0)' is not a valid text field")
+                        throw ParseError(description: "'\($0)' is not a valid text field")
                     }
                     return path
                 }
             case "parts":
                 let word = try json.text()
-                guard let known = Parts(rawValue: word) else {
-                    throw Refusal(description: "parts must be words or trigrams, not '\(word)'")
+                guard let known = Tokenizer(rawValue: word) else {
+                    throw ParseError(description: "parts must be words or trigrams, not '\(word)'")
                 }
-                parts = known
+                tokenizer = known
             case "locale":
                 let tag = try json.text()
                 guard (2...64).contains(tag.utf8.count),
                     tag.utf8.allSatisfy({ $0.isLetter || $0.isDigit || $0 == UInt8(ascii: "-") })
                 else {
-                    throw Refusal(description: "'\(tag)' is not a language tag such as sv or de-AT")
+                    throw ParseError(
+                        description: "'\(tag)' is not a language tag such as sv or de-AT")
                 }
                 locale = tag
-            default: throw Refusal(description: "unknown member '\(name)'")
+            default: throw ParseError(description: "unknown member '\(name)'")
             }
         }
-        if let twice = fields.map(\.path).firstTwice ?? texts.firstTwice {
-            throw Refusal(description: "'\(twice)' is listed twice")
+        if let duplicate = fields.map(\.path).firstDuplicate ?? texts.firstDuplicate {
+            throw ParseError(description: "'\(duplicate)' is listed twice")
         }
-        return IndexDefinition(fields: fields, texts: texts, parts: parts, locale: locale)
+        return IndexDefinition(fields: fields, texts: texts, tokenizer: tokenizer, locale: locale)
     }
 
     private static func list<T>(
-        _ json: inout StrictJSON, atMost most: Int, _ read: (String) throws -> T
+        _ json: inout StrictJSON, atMost limit: Int, _ read: (String) throws -> T
     ) throws -> [T] {
         var (all, elements): ([T], StrictJSON.Elements) = ([], try json.beginArray())
-        while try json.nextElement(&elements, atMost: most) {
+        while try json.nextElement(&elements, atMost: limit) {
             all.append(try read(try json.text()))
         }
         return all
@@ -172,7 +174,7 @@ package struct IndexDefinition: Hashable, Sendable {
 }
 
 extension Array where Element: Hashable {
-    fileprivate var firstTwice: Element? {
+    fileprivate var firstDuplicate: Element? {
         var seen: Set<Element> = []
         return first { !seen.insert($0).inserted }
     }

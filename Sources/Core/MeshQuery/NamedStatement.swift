@@ -31,13 +31,13 @@ package struct NamedStatement: Hashable, Sendable {
         package var description: String { isText ? name + ":text" : name }
     }
 
-    package init(decoding bytes: [UInt8]) throws(QueryRefusal) {
+    package init(decoding bytes: [UInt8]) throws(QueryError) {
         do {
             (sql, parameters) = try Self.read(bytes)
         } catch let failure as StrictJSON.Failure {
-            throw QueryRefusal("byte \(failure.offset): \(failure.reason)")
-        } catch let refusal as QueryRefusal { throw refusal } catch {
-            throw QueryRefusal("\(error)")
+            throw QueryError("byte \(failure.offset): \(failure.reason)")
+        } catch let refusal as QueryError { throw refusal } catch {
+            throw QueryError("\(error)")
         }
     }
 
@@ -55,14 +55,14 @@ package struct NamedStatement: Hashable, Sendable {
                     let text = try json.text()
                     guard let parameter = Parameter(text),
                         !parameters.contains(where: { $0.name == parameter.name })
-                    else { throw QueryRefusal("invalid or duplicate parameter '\(text)'") }
+                    else { throw QueryError("invalid or duplicate parameter '\(text)'") }
                     parameters.append(parameter)
                 }
-            default: throw QueryRefusal("unknown member '\(name)'")
+            default: throw QueryError("unknown member '\(name)'")
             }
         }
         guard (1...bytesMax).contains(sql.utf8.count) else {
-            throw QueryRefusal("sql: one SELECT of at most \(bytesMax) bytes")
+            throw QueryError("sql: one SELECT of at most \(bytesMax) bytes")
         }
         return (sql, parameters)
     }
@@ -70,19 +70,19 @@ package struct NamedStatement: Hashable, Sendable {
     /// Converts a call's named arguments to values in placeholder order.
     package func arguments(
         from given: [(name: String, value: String)]
-    ) throws(QueryRefusal) -> [Scalar] {
+    ) throws(QueryError) -> [Scalar] {
         var values: [String: Scalar] = [:]
         for (name, text) in given {
             guard let parameter = parameters.first(where: { $0.name == name }) else {
                 let names = parameters.map(\.name).joined(separator: ", ")
                 let known = names.isEmpty ? "none" : names
-                throw QueryRefusal(
+                throw QueryError(
                     "unknown parameter '\(name)'; the statement takes \(known)")
             }
             values[name] = parameter.isText ? .text(text) : Scalar(word: text)
         }
         if let missing = parameters.first(where: { values[$0.name] == nil }) {
-            throw QueryRefusal("the parameter '\(missing.name)' is missing")
+            throw QueryError("the parameter '\(missing.name)' is missing")
         }
         return parameters.compactMap { values[$0.name] }
     }

@@ -42,12 +42,12 @@ package struct PageToken: Hashable, Sendable, CustomStringConvertible {
         self.offset = offset
     }
 
-    package init(parsing text: String) throws(QueryRefusal) {
+    package init(parsing text: String) throws(QueryError) {
         guard let token = Self.parse(text), token.offset >= 0 else {
-            throw QueryRefusal("'\(text)' is not a valid page token")
+            throw QueryError("'\(text)' is not a valid page token")
         }
         guard token.offset <= Query.offsetMax else {
-            throw QueryRefusal(
+            throw QueryError(
                 "this page is more than \(Query.offsetMax) records deep; sort by a field with short values to go further"
             )
         }

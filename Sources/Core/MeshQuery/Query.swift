@@ -70,10 +70,10 @@ package struct Query: Hashable, Sendable {
         case resume(token: String)
 
         /// Reads `true` or a token; nil for `false`.
-        static func parse(_ text: String) throws(QueryRefusal) -> Scan? {
+        static func parse(_ text: String) throws(QueryError) -> Scan? {
             if let flag = Bool(text) { return flag ? .start : nil }
             guard text.utf8.count == 32, text.allSatisfy(\.isHexDigit) else {
-                throw QueryRefusal(
+                throw QueryError(
                     "scan must be true, false or the 'resume' of the previous response, not '\(text)'"
                 )
             }
@@ -82,7 +82,7 @@ package struct Query: Hashable, Sendable {
     }
 
     package let namespace: String
-    package var condition = Condition.nothing
+    package var condition = Condition.matchAll
     /// The full-text search, as the user typed it.
     package var text: String?
     package var join: Join?
@@ -174,7 +174,7 @@ extension Array where Element: Hashable {
 }
 
 /// An invalid or too expensive query or schema, with a message for its author.
-package struct QueryRefusal: Error, Equatable, CustomStringConvertible {
+package struct QueryError: Error, Equatable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }

@@ -49,7 +49,7 @@ package enum QueryParameters {
             switch isFilter((name, value), definition) ? nil : name {
             case "site": query.sites = try QueryReader.sites(value)
             case "prefix": parts.append(.field(.key, .begins(value)))
-            case "after": throw QueryRefusal("a query continues with 'page', not 'after'")
+            case "after": throw QueryError("a query continues with 'page', not 'after'")
             case "limit":
                 guard let limit = Int(value), (1...Query.limitMax).contains(limit) else {
                     throw Failure.limit(value)
@@ -64,7 +64,7 @@ package enum QueryParameters {
             case "facets": query.facets = try FilterReader.paths(value, atMost: Query.facetsMax)
             case "total":
                 guard let flag = Bool(value) else {
-                    throw QueryRefusal("total must be true or false, not '\(value)'")
+                    throw QueryError("total must be true or false, not '\(value)'")
                 }
                 query.wantsTotal = flag
             case "page": query.page = try PageToken(parsing: value)

@@ -38,9 +38,9 @@ package struct QueryReader {
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
             case "values": query.hasValues = try json.bool()
-            case "scan": query.scan = try Query.Scan.parse(try Scalar(reading: &json).words)
+            case "scan": query.scan = try Query.Scan.parse(try Scalar(reading: &json).plainText)
             default:
-                throw QueryRefusal(
+                throw QueryError(
                     """
                     unknown member '\(name)'; a query has selector, text, join, sort, fields, \
                     facets, limit, page, total, site, values and scan
@@ -51,29 +51,29 @@ package struct QueryReader {
     }
 
     /// Parses a site name, or `*` for all sites whose records this server stores.
-    package static func sites(_ text: String) throws(QueryRefusal) -> Query.Sites {
+    package static func sites(_ text: String) throws(QueryError) -> Query.Sites {
         if text == "*" { return .all }
-        guard Name.isValid(text) else { throw QueryRefusal("'\(text)' is not a valid site name") }
+        guard Name.isValid(text) else { throw QueryError("'\(text)' is not a valid site name") }
         return .one(text)
     }
 
     private mutating func number(_ range: ClosedRange<Int>, _ name: String) throws -> Int {
         guard let number = Int(exactly: try json.integer()), range.contains(number) else {
-            throw QueryRefusal("\(name) must be \(range.lowerBound) to \(range.upperBound)")
+            throw QueryError("\(name) must be \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 
     private mutating func list<T>(
-        atMost most: Int, _ read: (inout QueryReader) throws -> T
+        atMost limit: Int, _ read: (inout QueryReader) throws -> T
     ) throws -> [T] {
         var (all, elements): ([T], StrictJSON.Elements) = ([], try json.beginArray())
-        while try json.nextElement(&elements, atMost: most) { all.append(try read(&self)) }
+        while try json.nextElement(&elements, atMost: limit) { all.append(try read(&self)) }
         return all
     }
 
-    private mutating func paths(atMost most: Int) throws -> [FieldPath] {
-        try list(atMost: most) { try $0.path() }.distinct
+    private mutating func paths(atMost limit: Int) throws -> [FieldPath] {
+        try list(atMost: limit) { try $0.path() }.distinct
     }
 
     private mutating func path() throws -> FieldPath { try .parse(try json.text()) }
@@ -83,33 +83,33 @@ package struct QueryReader {
         guard json.kind == .object else { return try Self.order(try path(), nil) }
         var members = try json.beginObject()
         guard let name = try json.nextMember(&members) else {
-            throw QueryRefusal("sort: an object must name a field")
+            throw QueryError("sort: an object must name a field")
         }
         let order = try Self.order(try .parse(name), try json.text())
         guard try json.nextMember(&members) == nil else {
-            throw QueryRefusal("sort: each object must have exactly one field")
+            throw QueryError("sort: each object must have exactly one field")
         }
         return order
     }
 
     package static func order(
         _ path: FieldPath, _ direction: String?
-    ) throws(QueryRefusal) -> Query.Order {
+    ) throws(QueryError) -> Query.Order {
         guard path.list == nil else {
-            throw QueryRefusal(
+            throw QueryError(
                 "sort: cannot sort by '\(path)', because it has several values per record")
         }
         switch direction {
         case nil, "asc": return Query.Order(path)
         case "desc": return Query.Order(path, descends: true)
         case .some(let other):
-            throw QueryRefusal("sort: the direction must be asc or desc, not '\(other)'")
+            throw QueryError("sort: the direction must be asc or desc, not '\(other)'")
         }
     }
 
     private mutating func join() throws -> Query.Join {
         var (namespace, key, condition): (String?, Query.KeyTemplate?, Condition) = (
-            nil, nil, .nothing
+            nil, nil, .matchAll
         )
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
@@ -119,14 +119,14 @@ package struct QueryReader {
                 let text = try json.text()
                 key = Query.KeyTemplate(text)
                 if key == nil {
-                    throw QueryRefusal("join: '\(text)' is not a key template such as {sku}")
+                    throw QueryError("join: '\(text)' is not a key template such as {sku}")
                 }
             case "selector": condition = try selector()
-            default: throw QueryRefusal("join: unknown member '\(name)'")
+            default: throw QueryError("join: unknown member '\(name)'")
             }
         }
         guard let namespace, let key, Name.isValidNamespace(namespace) else {
-            throw QueryRefusal("join: namespace and key are required")
+            throw QueryError("join: namespace and key are required")
         }
         return Query.Join(namespace: namespace, key: key, condition: condition)
     }
@@ -142,24 +142,24 @@ package struct QueryReader {
     private mutating func selector() throws -> Condition { try object([], depth: 0) }
 
     /// Parses a selector object as the conjunction of its field conditions and logical operators.
-    private mutating func object(_ above: [String], depth: Int) throws -> Condition {
-        guard depth < Self.depthMax else { throw QueryRefusal("the selector is nested too deeply") }
+    private mutating func object(_ parentPath: [String], depth: Int) throws -> Condition {
+        guard depth < Self.depthMax else { throw QueryError("the selector is nested too deeply") }
         var (parts, members) = ([Condition](), try json.beginObject())
         while let name = try json.nextMember(&members) {
             guard parts.count < Self.partsMax else {
-                throw QueryRefusal("the selector is too long")
+                throw QueryError("the selector is too long")
             }
             switch name {
             case "$and": parts.append(.all(try conditions(depth)))
             case "$or":
                 // As in CouchDB, an empty list restricts nothing.
                 let options = try conditions(depth)
-                parts.append(options.isEmpty ? .nothing : .any(options))
+                parts.append(options.isEmpty ? .matchAll : .any(options))
             case "$nor": parts.append(.not(.any(try conditions(depth))))
-            case "$not": parts.append(.not(try object(above, depth: depth + 1)))
-            case _ where name.hasPrefix("$"): throw QueryRefusal("'\(name)' is not allowed here")
+            case "$not": parts.append(.not(try object(parentPath, depth: depth + 1)))
+            case _ where name.hasPrefix("$"): throw QueryError("'\(name)' is not allowed here")
             default:
-                let text = (above + [name]).joined(separator: ".")
+                let text = (parentPath + [name]).joined(separator: ".")
                 parts.append(try field(try .parse(text), depth: depth))
             }
         }
@@ -189,24 +189,24 @@ package struct QueryReader {
             case "$not": parts.append(.not(try field(path, depth: depth + 1)))
             case "$elemMatch":
                 guard path.list == nil else {
-                    throw QueryRefusal("$elemMatch cannot be nested inside an array")
+                    throw QueryError("$elemMatch cannot be nested inside an array")
                 }
                 let inner =
-                    try isOfElements()
+                    try testsElementsDirectly()
                     ? try field(FieldPath(list: nil, names: []), depth: depth + 1)
                     : try object([], depth: depth + 1)
                 guard !inner.uses.isEmpty, inner.uses.allSatisfy({ $0.path.list == nil }) else {
-                    throw QueryRefusal("$elemMatch needs a condition, and cannot contain an array")
+                    throw QueryError("$elemMatch needs a condition, and cannot contain an array")
                 }
                 parts.append(.element(path.names, inner))
-            case _ where name.hasPrefix("$"): throw QueryRefusal("unknown operator '\(name)'")
+            case _ where name.hasPrefix("$"): throw QueryError("unknown operator '\(name)'")
             default:
                 // A member that is not an operator names a nested field.
-                let below = "\(path).\(name)"
-                parts.append(try field(try .parse(below), depth: depth + 1))
+                let childPath = "\(path).\(name)"
+                parts.append(try field(try .parse(childPath), depth: depth + 1))
             }
             guard parts.count <= Self.partsMax, depth < Self.depthMax else {
-                throw QueryRefusal("the selector is too long or nested too deeply")
+                throw QueryError("the selector is too long or nested too deeply")
             }
         }
         guard !parts.isEmpty else { throw Self.notScalar }
@@ -214,7 +214,7 @@ package struct QueryReader {
     }
 
     /// Whether the next object tests list elements directly, as `{"$eq":"blue"}` does.
-    private func isOfElements() throws -> Bool {
+    private func testsElementsDirectly() throws -> Bool {
         var ahead = json
         var members = try ahead.beginObject()
         let first = try ahead.nextMember(&members)
@@ -232,7 +232,7 @@ package struct QueryReader {
         try list(atMost: Self.valuesMax) { try $0.scalar() }
     }
 
-    private static let notScalar = QueryRefusal(
+    private static let notScalar = QueryError(
         "a field can be compared only with a string, a number, true, false or null")
 
     private mutating func scalar() throws -> Scalar {
@@ -243,6 +243,7 @@ package struct QueryReader {
     /// The operand of a range, where a number of any size remains a number.
     private mutating func bound() throws -> Scalar {
         let (isNumber, value) = (json.kind == .number, try scalar())
-        return isNumber && value.isText ? Double(value.words).map { .number($0) } ?? value : value
+        return isNumber && value.isText
+            ? Double(value.plainText).map { .number($0) } ?? value : value
     }
 }

@@ -45,7 +45,7 @@ package enum Scalar: Hashable, Sendable {
         case "true": self = .bool(true)
         case "false": self = .bool(false)
         default:
-            let number = word.isCode ? nil : Scalar(decimal: word)
+            let number = word.isNumericCode ? nil : Scalar(decimal: word)
             self = number ?? .text(word.unquoted ?? word)
         }
     }
@@ -77,7 +77,7 @@ package enum Scalar: Hashable, Sendable {
     package var isText: Bool { if case .text = self { true } else { false } }
 
     /// The value as plain text; empty for null.
-    package var words: String {
+    package var plainText: String {
         switch self {
         case .null: ""
         case .bool(let value): "\(value)"
@@ -93,7 +93,7 @@ package enum Scalar: Hashable, Sendable {
         case .null: "null"
         case .number(let number) where !number.isFinite: "null"
         case .text(let text): text.quoted
-        case .bool, .integer, .number: words
+        case .bool, .integer, .number: plainText
         }
     }
 }

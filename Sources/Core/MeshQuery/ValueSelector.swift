@@ -5,14 +5,14 @@
 /// It matches like an index whose fields have no types, except that text is ordered by its bytes.
 package struct ValueSelector: Sendable {
     private let condition: Condition
-    private let extraction: Extraction
+    private let extractor: FieldExtractor
 
     package init(json: [UInt8]) throws {
         condition = try QueryReader.selector(json)
         if let path = condition.uses.map(\.path).first(where: \.isBuiltIn) {
-            throw QueryRefusal("'\(path)' exists only in queries of records")
+            throw QueryError("'\(path)' exists only in queries of records")
         }
-        extraction = Extraction(IndexDefinition(fields: condition.paths.map { .init($0) }))
+        extractor = FieldExtractor(IndexDefinition(fields: condition.paths.map { .init($0) }))
     }
 
     package var paths: Set<FieldPath> { condition.paths }
@@ -20,16 +20,16 @@ package struct ValueSelector: Sendable {
     /// Returns nil if the result depends on numbers that cannot be compared without rounding.
     package func matches(_ value: [UInt8]) -> Bool? {
         let matcher = RowMatcher { $0.utf8.lexicographicallyPrecedes($1.utf8) ? -1 : 1 }
-        let verdict = matcher.verdict(of: condition, on: row(of: extraction.extract(value)))
+        let verdict = matcher.verdict(of: condition, on: row(of: extractor.extract(value)))
         return verdict == .maybe ? nil : verdict == .yes
     }
 
-    private func row(of extract: Extract) -> IndexedRow {
-        var row = Self.row(fields: extraction.fields, cells: extract.fields)
+    private func row(of extract: ExtractedFields) -> IndexedRow {
+        var row = Self.row(fields: extractor.fields, cells: extract.fields)
         for (index, cell) in extract.members {
-            row.fields[extraction.fields[index].path]?.members.append(cell)
+            row.fields[extractor.fields[index].path]?.members.append(cell)
         }
-        for (list, elements) in zip(extraction.lists, extract.elements) {
+        for (list, elements) in zip(extractor.lists, extract.elements) {
             row.lists[list.path] = elements.map { Self.row(fields: list.fields, cells: $0) }
         }
         return row

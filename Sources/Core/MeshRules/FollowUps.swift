@@ -27,7 +27,7 @@ struct FollowUps {
     private var inventoriedLogs: Set<LogName> = []
     /// Dots that no longer supersede what they did.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
-    private var changedLineages: Set<FamilyName> = []
+    private var changedLineages: Set<LogFamilyID> = []
     private var truncatedLogs: Set<LogName> = []
     private var rewrites: [Rewrite] = []
     /// Logs that may now be empty and covered by a lineage summary.
@@ -41,7 +41,7 @@ struct FollowUps {
     mutating func noteLive(
         _ record: Record, of scope: Scope, root: RootDocument, in work: inout Workspace
     ) {
-        guard scope.isOfMesh else { return }
+        guard scope.isBuiltIn else { return }
         if scope == NamespacePolicy.scope { touchesPolicies = true }
         if scope.namespace == Inventory.namespace,
             let log = work.revoked.log(ofList: Inventory.name(of: record.body)),
@@ -53,7 +53,7 @@ struct FollowUps {
             let revocation = try? Revocation(decoding: record.body, root: root)
         else { return }
         work.add(revocation)
-        if revocation.stands { revocations.append(revocation) }
+        if revocation.isTrusted { revocations.append(revocation) }
     }
 
     mutating func enforce(_ new: [Revocation], retiring nodes: Set<NodeID>) {
@@ -75,20 +75,20 @@ struct FollowUps {
     }
 
     /// A first commit was removed or replaced, so any superseded record of the node may be live.
-    mutating func noteChangedLineage(of family: FamilyName) { changedLineages.insert(family) }
+    mutating func noteChangedLineage(of family: LogFamilyID) { changedLineages.insert(family) }
 
-    mutating func noteFinished(_ cut: RevocationCut) {
-        for (log, range) in cut.removed {
+    mutating func noteFinished(_ cleanup: RevocationCleanup) {
+        for (log, range) in cleanup.removed {
             restoreRecords(supersededBy: range, of: log)
             if log.scope == NamespacePolicy.scope { touchesPolicies = true }
         }
-        changedLineages.formUnion(cut.disowned)
-        truncatedLogs = cut.truncatedLogs
+        changedLineages.formUnion(cleanup.changedLineages)
+        truncatedLogs = cleanup.truncatedLogs
     }
 
     mutating func add(_ rewrite: Rewrite) { rewrites.append(rewrite) }
 
-    mutating func removeIfSpent(_ log: LogName) { removalCandidates.insert(log) }
+    mutating func removeIfEmpty(_ log: LogName) { removalCandidates.insert(log) }
 
     // MARK: Taking work
 
@@ -96,8 +96,8 @@ struct FollowUps {
         corruptCommits.isEmpty ? nil : CommitResigning(corruptCommits, context)
     }
 
-    func revocationCut() -> RevocationCut? {
-        RevocationCut(revocations, retired: retiredNodes, inventoried: inventoriedLogs)
+    func revocationCleanup() -> RevocationCleanup? {
+        RevocationCleanup(revocations, retired: retiredNodes, inventoried: inventoriedLogs)
     }
 
     var needsRestoration: Bool { !voidedRanges.isEmpty || !rewrites.isEmpty }
@@ -106,7 +106,7 @@ struct FollowUps {
     mutating func takeRestoration(_ context: RuleContext) -> Restoration {
         defer { (voidedRanges, changedLineages, truncatedLogs) = ([:], [], []) }
         return Restoration(
-            removed: voidedRanges, disowned: changedLineages, truncated: truncatedLogs,
+            removed: voidedRanges, changedLineages: changedLineages, truncated: truncatedLogs,
             rewrites: rewrites, context: context)
     }
 
@@ -120,10 +120,10 @@ struct FollowUps {
         return retries
     }
 
-    mutating func takeLogRemoval() -> SpentLogRemoval? {
+    mutating func takeLogRemoval() -> EmptyLogRemoval? {
         if removalCandidates.isEmpty { return nil }
         defer { removalCandidates = [] }
-        return SpentLogRemoval(candidates: removalCandidates)
+        return EmptyLogRemoval(candidates: removalCandidates)
     }
 }
 
@@ -134,10 +134,10 @@ extension Workspace {
     ) {
         let (log, node) = (header.log, header.author.node)
         set(log, head(log).ending(with: header, in: mesh), header: header, signature: signature)
-        guard header.author.life.isSeal else { return }
-        for life in family(FamilyName(scope: log.scope, node: node)).heads.all.keys {
-            followUps.removeIfSpent(
-                LogName(scope: log.scope, author: Author(node: node, life: life)))
+        guard header.author.generation.isSummary else { return }
+        for generation in family(LogFamilyID(scope: log.scope, node: node)).heads.all.keys {
+            followUps.removeIfEmpty(
+                LogName(scope: log.scope, author: Author(node: node, generation: generation)))
         }
     }
 }

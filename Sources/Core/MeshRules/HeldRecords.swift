@@ -39,15 +39,15 @@ package struct HeldCommit: Sendable {
         /// Whether nothing supersedes it.
         package let isLive: Bool
         /// Whether the stored hash shows no sign of corruption.
-        package let isNamed: Bool
+        package let isHashTrusted: Bool
         /// Whether the bytes match the hash.
-        package let isWhole: Bool
+        package let isIntact: Bool
 
-        package init(id: Digest, isLive: Bool, isNamed: Bool = true, isWhole: Bool = true) {
+        package init(id: Digest, isLive: Bool, isHashTrusted: Bool = true, isIntact: Bool = true) {
             self.id = id
             self.isLive = isLive
-            self.isNamed = isNamed
-            self.isWhole = isWhole
+            self.isHashTrusted = isHashTrusted
+            self.isIntact = isIntact
         }
     }
 

@@ -4,7 +4,7 @@ package import MeshCore
 package import MeshReplication
 
 /// Identifies the logs of one node in one scope.
-package struct FamilyName: Hashable, Sendable {
+package struct LogFamilyID: Hashable, Sendable {
     package let scope: Scope
     package let node: NodeID
 
@@ -16,34 +16,35 @@ package struct FamilyName: Hashable, Sendable {
 
 /// The logs of one node in one scope. There is one for each writer generation, which is a period in
 /// which the node appends to the same logs.
-package struct Family: Sendable {
+package struct LogFamily: Sendable {
     package private(set) var heads: LogHeads
     /// Records which earlier generations each generation had seen.
-    package private(set) var lives: Lives
+    package private(set) var generations: NodeGenerations
     /// Whether none of the logs has a fork or a corrupt record.
-    package private(set) var isWhole: Bool
+    package private(set) var isIntact: Bool
 
-    package init(_ heads: [Life: LogHead]) {
+    package init(_ heads: [WriterGeneration: LogHead]) {
         self.heads = LogHeads(heads)
-        lives = Lives(heads.mapValues(\.inherits), forks: heads.compactMapValues(\.forksAt))
-        isWhole = heads.values.allSatisfy(\.isWhole)
+        generations = NodeGenerations(
+            heads.mapValues(\.inherits), forks: heads.compactMapValues(\.forksAt))
+        isIntact = heads.values.allSatisfy(\.isIntact)
     }
 
-    package mutating func set(_ life: Life, _ head: LogHead) {
-        let old: LogHead? = heads[life]
-        heads[life] = head
-        isWhole = isWhole && head.isWhole
+    package mutating func set(_ generation: WriterGeneration, _ head: LogHead) {
+        let old: LogHead? = heads[generation]
+        heads[generation] = head
+        isIntact = isIntact && head.isIntact
         if old?.inherits ?? [] != head.inherits || old?.forksAt != head.forksAt {
-            lives.set(life, inherits: head.inherits, forksAt: head.forksAt)
+            generations.set(generation, inherits: head.inherits, forksAt: head.forksAt)
         }
     }
 
     /// Replaces the heads of some logs; nil removes a log.
-    package mutating func replace(_ changed: [Life: LogHead?]) {
-        for (life, head) in changed {
-            set(life, head ?? .none)
-            if head == nil { heads[life] = nil }
+    package mutating func replace(_ changed: [WriterGeneration: LogHead?]) {
+        for (generation, head) in changed {
+            set(generation, head ?? .none)
+            if head == nil { heads[generation] = nil }
         }
-        isWhole = heads.all.values.allSatisfy(\.isWhole)
+        isIntact = heads.all.values.allSatisfy(\.isIntact)
     }
 }

@@ -9,11 +9,12 @@ package struct LogGrowth: Sendable {
     package private(set) var byScope: [Scope: UInt64]? = [:]
 
     /// - Parameter family: The logs of the same node before the change; nil if they were not read.
-    mutating func move(_ log: LogName, to frontier: UInt64, in family: Family?) {
-        let life: Life = log.author.life
-        let before: UInt64 = family?.heads[life]?.frontier ?? 0
+    mutating func move(_ log: LogName, to frontier: UInt64, in family: LogFamily?) {
+        let generation: WriterGeneration = log.author.generation
+        let before: UInt64 = family?.heads[generation]?.frontier ?? 0
         // What a lineage summary lists is counted already.
-        guard let family, !life.isSeal, family.lives.sealedEnd(of: life) <= before,
+        guard let family, !generation.isSummary,
+            family.generations.summarisedEnd(of: generation) <= before,
             before <= frontier
         else { return byScope = nil }
         // Bounded: the guard has shown that the log did not shrink.
@@ -22,11 +23,11 @@ package struct LogGrowth: Sendable {
     }
 
     /// Takes every change, except a `head` that was passed to `move`.
-    mutating func add(_ change: Change) {
+    mutating func add(_ change: StoreChange) {
         switch change {
         case .head, .removeLog, .removePast, .discard: byScope = nil
-        case .commit(let header, _, _, _) where header.author.life.isSeal: byScope = nil
-        case .removeCommit(let log, _) where log.author.life.isSeal: byScope = nil
+        case .commit(let header, _, _, _) where header.author.generation.isSummary: byScope = nil
+        case .removeCommit(let log, _) where log.author.generation.isSummary: byScope = nil
         default: break
         }
     }

@@ -24,14 +24,14 @@ package struct LogHead: Hashable, Sendable {
     /// How much of the node's earlier logs this writer generation had seen when it began.
     package var inherits: [Inheritance]
     /// Whether the first commit can be read. If not, `inherits` is unknown.
-    package var hasBeginning = true
+    package var hasFirstCommit = true
     /// Nil if no headers are stored as evidence.
-    package var shown: Shown?
+    package var evidence: Evidence?
     /// The first sequence number whose record or commit is corrupt and has to be refetched.
     package var firstHole: UInt64?
 
     /// What signed headers prove about a log, even if their records are lost or yet to arrive.
-    package struct Shown: Hashable, Sendable {
+    package struct Evidence: Hashable, Sendable {
         /// The first sequence number of any two headers that contradict each other.
         package var forksAt: UInt64?
         /// The highest sequence number that the author has signed.
@@ -41,22 +41,22 @@ package struct LogHead: Hashable, Sendable {
         package init?(_ headers: [CommitHeader], in mesh: MeshID) {
             guard let through = headers.map(\.last).max() else { return nil }
             self.through = through
-            for (index, one) in headers.enumerated() {
-                for other in headers[(index + 1)...] where one.contradicts(other, in: mesh) {
-                    forksAt = min(forksAt ?? .max, one.first, other.first)
+            for (index, header) in headers.enumerated() {
+                for other in headers[(index + 1)...] where header.contradicts(other, in: mesh) {
+                    forksAt = min(forksAt ?? .max, header.first, other.first)
                 }
             }
         }
     }
 
     /// The sequence number from which the log is known to have two branches, if any.
-    package var forksAt: UInt64? { shown?.forksAt }
+    package var forksAt: UInt64? { evidence?.forksAt }
 
     /// Whether this node counts as having seen every record up to the frontier.
-    package var isWhole: Bool { forksAt == nil && firstHole == nil }
+    package var isIntact: Bool { forksAt == nil && firstHole == nil }
 
     /// How far the author is known to have written, even if those records are not here.
-    package var provenTo: UInt64 { max(frontier, shown?.through ?? 0) }
+    package var provenTo: UInt64 { max(frontier, evidence?.through ?? 0) }
 
     /// A log of which nothing is known.
     package static let none = LogHead(frontier: 0, id: .zero, inherits: [])
@@ -70,21 +70,21 @@ package struct LogHead: Hashable, Sendable {
         return head
     }
 
-    mutating func show(_ news: Shown) {
-        guard let known = shown else { return shown = news }
-        let places = [known.forksAt, news.forksAt].compactMap(\.self)
-        shown?.forksAt = places.min()
-        shown?.through = max(known.through, news.through)
+    mutating func addEvidence(_ new: Evidence) {
+        guard let known = evidence else { return evidence = new }
+        let forks = [known.forksAt, new.forksAt].compactMap(\.self)
+        evidence?.forksAt = forks.min()
+        evidence?.through = max(known.through, new.through)
     }
 
     package init(
-        frontier: UInt64, id: Digest, inherits: [Inheritance], shown: Shown? = nil,
+        frontier: UInt64, id: Digest, inherits: [Inheritance], evidence: Evidence? = nil,
         firstHole: UInt64? = nil
     ) {
         self.frontier = frontier
         self.id = id
         self.inherits = inherits
-        self.shown = shown
+        self.evidence = evidence
         self.firstHole = firstHole
     }
 }

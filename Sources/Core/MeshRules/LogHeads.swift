@@ -7,23 +7,23 @@ package import MeshCore
 /// A node gains a log with each reboot, and every transaction shares this value with the store's
 /// cache. The head that changed last is kept apart, so that moving it copies none of the others.
 package struct LogHeads: Sendable {
-    private var others: [Life: LogHead]
-    private var latest: (life: Life, head: LogHead?)?
+    private var others: [WriterGeneration: LogHead]
+    private var latest: (life: WriterGeneration, head: LogHead?)?
 
-    init(_ heads: [Life: LogHead]) { others = heads }
+    init(_ heads: [WriterGeneration: LogHead]) { others = heads }
 
     /// Every head. This may copy them.
-    package var all: [Life: LogHead] {
-        var all: [Life: LogHead] = others
+    package var all: [WriterGeneration: LogHead] {
+        var all: [WriterGeneration: LogHead] = others
         if let latest { all[latest.life] = latest.head }
         return all
     }
 
-    package subscript(life: Life) -> LogHead? {
-        get { latest?.life == life ? latest?.head : others[life] }
+    package subscript(generation: WriterGeneration) -> LogHead? {
+        get { latest?.life == generation ? latest?.head : others[generation] }
         set {
-            if let latest, latest.life != life { others[latest.life] = latest.head }
-            latest = (life, newValue)
+            if let latest, latest.life != generation { others[latest.life] = latest.head }
+            latest = (generation, newValue)
         }
     }
 }

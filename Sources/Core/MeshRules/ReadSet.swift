@@ -19,7 +19,7 @@ package struct KeyName: Hashable, Sendable {
 }
 
 /// The stored commits of a revoked node's log that the revocation does not list as valid.
-package struct Strays: Sendable {
+package struct UnlistedCommits: Sendable {
     package let commits: [CommitHeader]
     /// The log's last header, if it is unlisted.
     package let end: CommitHeader?
@@ -47,7 +47,7 @@ package struct CommitGap: Sendable {
 }
 
 /// Stored data that a read found to be corrupt, and therefore left out of its results.
-package enum Damage: Hashable, Sendable {
+package enum CorruptItem: Hashable, Sendable {
     /// A record that does not match its hash, or is missing although its commit lists it.
     case record(LogName, UInt64)
     /// A row whose log and sequence number cannot be trusted, by the store's own row number.
@@ -67,11 +67,11 @@ package enum Damage: Hashable, Sendable {
 }
 
 /// The reads that a transaction needs next, batched so that they take one database round trip.
-package struct Needs: Sendable {
+package struct ReadSet: Sendable {
     /// Live versions of keys.
     package var keys: Set<KeyName> = []
     /// Log heads. The store adds those of all nodes that the versions of `keys` refer to.
-    package var families: Set<FamilyName> = []
+    package var families: Set<LogFamilyID> = []
     /// Commits that overlap ranges of a log, with their rows.
     package var commits: [LogName: [ClosedRange<UInt64>]] = [:]
     /// The same commits, without their rows.
@@ -88,13 +88,13 @@ package struct Needs: Sendable {
     /// Logs to test for having no record, live or superseded.
     package var emptyLogs: Set<LogName> = []
     /// The commits in revoked nodes' logs that are missing from their inventories.
-    package var strays: Set<LogName> = []
+    package var unlisted: Set<LogName> = []
     /// The inventories (lists of commits that remain valid) of revoked nodes' logs.
     package var inventories: Set<LogName> = []
     /// The retained records that a range of a log has superseded.
     package var undo: [LogName: ClosedRange<UInt64>] = [:]
     /// All retained superseded records of a node.
-    package var kept: Set<FamilyName> = []
+    package var superseded: Set<LogFamilyID> = []
     /// Whether to read the usage of each undo share.
     package var undoShares = false
     /// How many of the oldest superseded records to read from each share.
@@ -105,26 +105,26 @@ package struct Needs: Sendable {
     /// Idempotency entries, by name.
     package var idempotency: Set<String> = []
     /// Values that `StoreChange.metadata` has stored.
-    package var marks: Set<String> = []
+    package var metadata: Set<String> = []
     /// Whether to read the oldest idempotency entry of this server's own clients.
-    package var oldestAnswer = false
+    package var oldestOwnEntry = false
     /// Hashes of commits or records to look up among the known losers of forks.
     package var losers: Set<Digest> = []
 
     package init() {}
 
-    package static func certificates(of node: NodeID) -> Needs {
-        var needs = Needs()
-        needs.certificates = [node]
-        return needs
+    package static func certificates(of node: NodeID) -> ReadSet {
+        var reads = ReadSet()
+        reads.certificates = [node]
+        return reads
     }
 }
 
 /// The results of a `ReadSet`, under the same names. Corrupt data appears only in `corruption`.
-package struct Facts: Sendable {
+package struct ReadResults: Sendable {
     /// Live versions of keys, in any order.
     package var keys: [KeyName: [HeldVersion]] = [:]
-    package var families: [FamilyName: Family] = [:]
+    package var families: [LogFamilyID: LogFamily] = [:]
     /// In ascending order.
     package var commits: [LogName: [HeldCommit]] = [:]
     /// In ascending order.
@@ -140,34 +140,34 @@ package struct Facts: Sendable {
     package var emptyLogs: Set<LogName> = []
     /// A log has an inventory only if all its lists have arrived.
     package var inventories: [LogName: Inventory] = [:]
-    package var strays: [LogName: Strays] = [:]
-    package var undo: [LogName: [KeptVersion]] = [:]
-    package var kept: [FamilyName: [KeptVersion]] = [:]
+    package var unlisted: [LogName: UnlistedCommits] = [:]
+    package var undo: [LogName: [ScopedVersion]] = [:]
+    package var superseded: [LogFamilyID: [ScopedVersion]] = [:]
     /// Within each share, the oldest comes first.
-    package var oldest: [KeptPlace] = []
-    package var unproven: [KeptVersion] = []
+    package var oldest: [SupersededRow] = []
+    package var unproven: [ScopedVersion] = []
     /// Always read.
     package var undoUsage: [UndoClass: UndoUsage] = [:]
     package var undoShares: [UndoShare: UndoUsage] = [:]
-    package var idempotency: [String: StoredAnswer] = [:]
-    package var marks: [String: [UInt8]] = [:]
+    package var idempotency: [String: IdempotencyEntry] = [:]
+    package var metadata: [String: [UInt8]] = [:]
     /// Nil until an older entry has been evicted.
-    package var oldestAnswer: StoredAnswer?
+    package var oldestOwnEntry: IdempotencyEntry?
     /// For a losing commit, the offsets of the records that are retained for its author. For a
     /// record that this node has rewritten, the set is empty.
     package var losers: [Digest: Set<Int>] = [:]
     /// All known revocations. Always read.
     package var revoked = RevokedLogs()
     /// The corrupt data that the reads encountered.
-    package var damage: Set<Damage> = []
+    package var corruption: Set<CorruptItem> = []
 
     package init() {}
 }
 
 /// The stored response to a request with an idempotency key, which is replayed to a retry.
-package struct StoredAnswer: Sendable {
+package struct IdempotencyEntry: Sendable {
     /// Begins the names of entries that were derived from a neighbouring server's records.
-    package static let neighboursMark = "~"
+    package static let neighbourPrefix = "~"
 
     /// The hash of the request.
     package let request: Digest

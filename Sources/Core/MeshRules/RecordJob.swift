@@ -10,14 +10,14 @@ package enum RecordJob: Sendable {
     /// Validates and merges a peer's commits.
     case ingest(ReceivedCommits)
     /// Gives another server some of this node's rights to a bounded counter.
-    case transfer(RightsWish)
+    case transfer(RightsRequest)
     /// Gives the servers of the counters' sites their shares of this node's rights.
     case rebalanceRights([KeyName])
     /// Removes corrupt data that a read has found, and marks it to be refetched.
-    case damaged(Set<Damage>)
+    case quarantine(Set<CorruptItem>)
     /// Applies a new root document: removes the records of nodes whose enrolment key was retired,
     /// and enforces the known revocations that have become valid.
-    case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
+    case revalidate(retired: Set<NodeID>, revocations: [Revocation])
     /// Deletes the oldest superseded records that exceed their capacity.
     case trim
     /// Rewrites records whose commit is corrupt and that no connected peer can supply. It skips the
@@ -30,7 +30,7 @@ package enum RecordJob: Sendable {
 }
 
 /// The result of a `RecordJob`.
-package enum JobAnswer: Sendable {
+package enum JobResult: Sendable {
     case written(Result<[Receipt], WriteRefusal>)
     case ingested(IngestOutcome)
     /// Whether a fence is stored.
@@ -46,11 +46,11 @@ package enum RuleLimits {
     package static let draftBytes = 96 * 1024
     /// The maximum number of writer generations in a lineage, where each inherits what the earlier
     /// ones wrote. More make first commits longer, and fewer make version vectors longer.
-    package static let lineageLives = CommitHeader.inheritsMax
+    package static let lineageLengthMax = CommitHeader.inheritsMax
     /// Purge lists never include higher sequence numbers, whatever frontier an author has signed.
     static let purgedSequenceMax: UInt64 = 1 << 30
     /// How many of a scope's lineages one generation summarises. A later one does the rest.
-    static let sealsAtOnce = 16
+    static let summariesMax = 16
     /// How many commits that lost a fork are retained for each author. The oldest is evicted.
     package static let losers = 4096
     /// How many of its own rewritten records this node remembers. One that arrives again after its

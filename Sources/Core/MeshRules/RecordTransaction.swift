@@ -24,10 +24,10 @@ package struct RecordTransaction: Sendable {
         case rewritingUnproven(UnprovenRewrite)
         case trimming(HistoryTrim)
         case resigning(CommitResigning)
-        case cutting(RevocationCut)
+        case revoking(RevocationCleanup)
         case restoring(Restoration)
         case reconcilingRetries
-        case removingLogs(SpentLogRemoval)
+        case removingLogs(EmptyLogRemoval)
         case archivingForkLosses
     }
 
@@ -36,7 +36,7 @@ package struct RecordTransaction: Sendable {
         case write([RequestPart])
         case ingest(ReceivedCommits, [[Record]])
         case malformedMessage
-        case transfer(RightsWish)
+        case transfer(RightsRequest)
         case rebalanceRights([KeyName])
         case quarantine(Quarantine)
         case revoke([Revocation], retired: Set<NodeID>)
@@ -50,8 +50,9 @@ package struct RecordTransaction: Sendable {
             case .write(let request): self = .write(request.parts)
             case .transfer(let request): self = .transfer(request)
             case .rebalanceRights(let counters): self = .rebalanceRights(counters)
-            case .damaged(let damage): self = .quarantine(Quarantine(damage))
-            case .judgeAnew(let nodes, let revocations): self = .revoke(revocations, retired: nodes)
+            case .quarantine(let corruption): self = .quarantine(Quarantine(corruption))
+            case .revalidate(let nodes, let revocations):
+                self = .revoke(revocations, retired: nodes)
             case .trim: self = .trim
             case .fence(let fence): self = .fence(fence)
             case .purge(let job): self = .purge(job)
@@ -73,7 +74,7 @@ package struct RecordTransaction: Sendable {
     private var work: Workspace = Workspace()
     private var writer: LogWriter
     private var followUps: FollowUps
-    private var conclusion: Conclusion
+    private var result: TransactionResult
 
     /// Prepares jobs that run together, in order.
     package init(_ jobs: [RecordJob], _ context: RuleContext, input: RuleInput) {
@@ -81,42 +82,42 @@ package struct RecordTransaction: Sendable {
         self.input = input
         self.jobs = jobs.map(DecodedJob.init)
         writer = LogWriter(context, input: input)
-        conclusion = Conclusion(life: input.life, stamp: input.stamp)
-        conclusion.deferredClaims = input.deferredClaims
-        followUps = FollowUps(retries: conclusion.deferredClaims.takeDue(despite: input.missing))
+        result = TransactionResult(generation: input.generation, stamp: input.stamp)
+        result.deferredClaims = input.deferredClaims
+        followUps = FollowUps(retries: result.deferredClaims.takeDue(despite: input.missing))
         work.cache = input.cache
     }
 
     /// Returns what the store has to read for the first call of `resume`.
-    package func begin() -> Needs {
-        var needs = Needs()
+    package func begin() -> ReadSet {
+        var reads = ReadSet()
         for job in jobs {
             switch job {
             case .write(let request):
-                RequestWriter.addNeeds(of: request, at: context.node, to: &needs)
+                RequestWriter.addReads(of: request, at: context.node, to: &reads)
             case .ingest(let received, let records):
-                CommitIngester.addNeeds(
-                    of: received.message, records: records, context: context, to: &needs)
+                CommitIngester.addReads(
+                    of: received.message, records: records, context: context, to: &reads)
             case .transfer(let request):
-                RightsTransfer.addNeeds(of: request, at: context.node, to: &needs)
+                RightsTransfer.addReads(of: request, at: context.node, to: &reads)
             case .rebalanceRights(let counters):
                 for counter in counters {
-                    RightsTransfer.addNeeds(of: counter, at: context.node, to: &needs)
+                    RightsTransfer.addReads(of: counter, at: context.node, to: &reads)
                 }
-            case .quarantine(let job): job.add(to: &needs)
-            case .trim: needs.undoShares = true
-            case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
-            case .purge(let job): job.addNeeds(to: &needs)
-            case .fence(let fence): FenceTable.addNeeds(of: fence, to: &needs)
+            case .quarantine(let job): job.add(to: &reads)
+            case .trim: reads.undoShares = true
+            case .rewriteUnproven: reads.unproven = UnprovenRewrite.batchSize
+            case .purge(let job): job.addReads(to: &reads)
+            case .fence(let fence): FenceTable.addReads(of: fence, to: &reads)
             case .revoke, .malformedMessage: break
             }
         }
-        return needs
+        return reads
     }
 
     /// Continues with the results of the last read set.
-    package mutating func resume(_ facts: Facts) -> Step {
-        work.absorb(facts)
+    package mutating func resume(_ loaded: ReadResults) -> TransactionStep {
+        work.load(loaded)
         switch phase {
         case .runningJobs:
             checkGeneration()
@@ -127,18 +128,18 @@ package struct RecordTransaction: Sendable {
             for rewrite in job.finish(in: &work, context) { followUps.add(rewrite) }
             return beginResigning()
         case .trimming(var job):
-            if let needs = job.resume(in: &work) { return wait(.trimming(job), needs) }
-            for log in job.trimmedLogs { followUps.removeIfSpent(log) }
+            if let reads = job.resume(in: &work) { return wait(.trimming(job), reads) }
+            for log in job.trimmedLogs { followUps.removeIfEmpty(log) }
             return beginResigning()
         case .resigning(var job):
-            if let needs = job.resume(in: &work) { return wait(.resigning(job), needs) }
-            return beginCutting()
-        case .cutting(var job):
-            if let needs = job.resume(context, in: &work) { return wait(.cutting(job), needs) }
+            if let reads = job.resume(in: &work) { return wait(.resigning(job), reads) }
+            return beginRevoking()
+        case .revoking(var job):
+            if let reads = job.resume(context, in: &work) { return wait(.revoking(job), reads) }
             followUps.noteFinished(job)
             return beginRestoring()
         case .restoring(var job):
-            if let needs = job.resume(in: &work) { return wait(.restoring(job), needs) }
+            if let reads = job.resume(in: &work) { return wait(.restoring(job), reads) }
             let rewriter = RecordRewriter(erasures: context.erasures)
             for lost in followUps.takeRewrites() {
                 rewriter.write(lost, with: &writer, in: &work, followUps: &followUps)
@@ -155,12 +156,12 @@ package struct RecordTransaction: Sendable {
 
     /// Begins a new generation if continuing the initial one could reuse a sequence number.
     private mutating func checkGeneration() {
-        if Quarantine(work.damage).hitsLogHead(of: writer.author.initial) {
+        if Quarantine(work.corruption).hitsLogHead(of: writer.author.initial) {
             writer.author.leaveInitialGeneration(in: &work)
         }
         // After a clock jump the machine may have been restored from a snapshot. Feed positions
         // that follow the clock are not issued twice, so consumers can keep their cursors.
-        if input.hasSkipped {
+        if input.hasClockJumped {
             writer.author.leaveInitialGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
         }
     }
@@ -170,15 +171,15 @@ package struct RecordTransaction: Sendable {
         let requests = RequestWriter(context, input: input)
         var ingester = CommitIngester(context, input: input)
         for job in jobs {
-            var answer: JobAnswer = .done
+            var jobResult: JobResult = .done
             switch job {
             case .write(let request):
                 do throws(WriteRefusal) {
                     let receipts: [Receipt] = try requests.write(
                         request, with: &writer, in: &work, followUps: &followUps)
-                    answer = .written(.success(receipts))
+                    jobResult = .written(.success(receipts))
                 } catch {
-                    answer = .written(.failure(error))
+                    jobResult = .written(.failure(error))
                 }
             case .ingest(let received, let records):
                 writer.signDrafts(in: &work)
@@ -188,11 +189,11 @@ package struct RecordTransaction: Sendable {
                 if revealsRollback(received.message, outcome) {
                     SeriesAllocator.endAllSeries(in: &work)
                 }
-                answer = .ingested(outcome)
+                jobResult = .ingested(outcome)
             case .malformedMessage:
                 var outcome = IngestOutcome()
                 outcome.refusal = .malformed
-                answer = .ingested(outcome)
+                jobResult = .ingested(outcome)
             case .transfer(let request):
                 RightsTransfer(context, input: input)
                     .grant(request, with: &writer, in: &work, followUps: &followUps)
@@ -209,15 +210,15 @@ package struct RecordTransaction: Sendable {
                 followUps.enforce(revocations, retiring: retired)
             case .purge(let job):
                 writer.signDrafts(in: &work)
-                if let log = job.apply(in: &work) { followUps.removeIfSpent(log) }
+                if let log = job.apply(in: &work) { followUps.removeIfEmpty(log) }
             case .fence(let fence):
-                answer = .fenced(FenceTable.store(fence, missing: input.missing, in: &work))
+                jobResult = .fenced(FenceTable.store(fence, missing: input.missing, in: &work))
             case .trim, .rewriteUnproven: break
             }
-            conclusion.answers.append(answer)
+            result.jobResults.append(jobResult)
         }
         writer.signDrafts(in: &work)
-        conclusion.historyGaps = ingester.gaps.current
+        result.historyGaps = ingester.gaps.current
     }
 
     /// Whether a peer has returned writes of this node that no known restore or rebuild explains.
@@ -238,65 +239,65 @@ package struct RecordTransaction: Sendable {
     // MARK: Later phases
 
     /// If jobs request both a rewrite and a trim, only the rewrite runs. A trim is requested again.
-    private mutating func beginRequestedMaintenance() -> Step {
+    private mutating func beginRequestedMaintenance() -> TransactionStep {
         let trims: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
         var absentSites: Set<String> = []
         for case .rewriteUnproven(let sites) in jobs { absentSites.formUnion(sites) }
-        conclusion.wantsTrim = HistoryTrim.isDue(in: work) && !trims
+        result.needsTrim = HistoryTrim.isDue(in: work) && !trims
         if let job = UnprovenRewrite(work.unproven, absentSites: absentSites) {
-            return wait(.rewritingUnproven(job), job.needs)
+            return wait(.rewritingUnproven(job), job.reads)
         }
-        if trims, let job = HistoryTrim(work.undoShares) { return wait(.trimming(job), job.needs) }
+        if trims, let job = HistoryTrim(work.undoShares) { return wait(.trimming(job), job.reads) }
         return beginResigning()
     }
 
-    private mutating func beginResigning() -> Step {
-        guard let job = followUps.commitResigning(context) else { return beginCutting() }
-        return wait(.resigning(job), job.needs)
+    private mutating func beginResigning() -> TransactionStep {
+        guard let job = followUps.commitResigning(context) else { return beginRevoking() }
+        return wait(.resigning(job), job.reads)
     }
 
-    private mutating func beginCutting() -> Step {
-        if let job = followUps.revocationCut() { return wait(.cutting(job), job.needs) }
+    private mutating func beginRevoking() -> TransactionStep {
+        if let job = followUps.revocationCleanup() { return wait(.revoking(job), job.reads) }
         return followUps.needsRestoration ? beginRestoring() : finish()
     }
 
-    private mutating func beginRestoring() -> Step {
+    private mutating func beginRestoring() -> TransactionStep {
         let job: Restoration = followUps.takeRestoration(context)
-        return wait(.restoring(job), job.needs)
+        return wait(.restoring(job), job.reads)
     }
 
     /// Reconciles retries and removes empty logs, each of which may wait for reads and return here.
-    private mutating func finish() -> Step {
+    private mutating func finish() -> TransactionStep {
         writer.signDrafts(in: &work)
         if !followUps.retries.isIdle {
-            if let needs = followUps.retries.nextQuery(work, context) {
-                return wait(.reconcilingRetries, needs)
+            if let reads = followUps.retries.nextQuery(work, context) {
+                return wait(.reconcilingRetries, reads)
             }
             RetryCorrector(context, input: input).correct(
-                followUps.takeRetries(), deferred: &conclusion.deferredClaims, with: &writer,
+                followUps.takeRetries(), deferred: &result.deferredClaims, with: &writer,
                 in: &work, followUps: &followUps)
         }
-        if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.needs) }
-        if let needs = followUps.forkLosses.resume(context, now: input.wall, in: &work) {
-            return wait(.archivingForkLosses, needs)
+        if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.reads) }
+        if let reads = followUps.forkLosses.resume(context, now: input.wall, in: &work) {
+            return wait(.archivingForkLosses, reads)
         }
-        conclusion.findings = DamageDetector.finish(&work, input: input)
-        conclusion.committed = writer.committed
-        conclusion.life = writer.author.current.life
-        conclusion.stamp = writer.author.stamp
-        conclusion.epoch = writer.author.newEpoch
-        conclusion.revoked = followUps.revocations
-        conclusion.hasLostRevocations = followUps.hasLostRevocations
-        conclusion.touchesPolicies = followUps.touchesPolicies
-        conclusion.touched = work.touched
-        conclusion.growth = work.growth
-        conclusion.counts = work.counts
-        conclusion.cache = work.cache
-        return .done(work.takeChanges(), conclusion)
+        result.findings = IncidentDetector.finish(&work, input: input)
+        result.committed = writer.committed
+        result.generation = writer.author.current.generation
+        result.stamp = writer.author.stamp
+        result.epoch = writer.author.newEpoch
+        result.revoked = followUps.revocations
+        result.hasLostRevocations = followUps.hasLostRevocations
+        result.touchesPolicies = followUps.touchesPolicies
+        result.touched = work.touched
+        result.growth = work.growth
+        result.counts = work.counts
+        result.cache = work.cache
+        return .done(work.takeChanges(), result)
     }
 
-    private mutating func wait(_ phase: Phase, _ needs: Needs) -> Step {
+    private mutating func wait(_ phase: Phase, _ reads: ReadSet) -> TransactionStep {
         self.phase = phase
-        return .more(work.takeChanges(), needs)
+        return .more(work.takeChanges(), reads)
     }
 }

@@ -19,11 +19,11 @@ package struct RuleCache: Sendable {
         let named: [Workspace.NamedPolicy]
 
         init(of namespace: String, in keys: [KeyName: [HeldVersion]], root: RootDocument) {
-            key = BuiltIn.policyKey(of: namespace)
+            key = SystemNamespaces.policyKey(of: namespace)
             let versions: [HeldVersion] = key.flatMap { keys[$0] } ?? []
             sources = versions.map(\.id)
             documents = PolicyDocument.ordered(versions.map(\.record.body), root: root)
-            if let builtIn = BuiltIn.policy(of: namespace) {
+            if let builtIn = SystemNamespaces.policy(of: namespace) {
                 named = [Workspace.NamedPolicy(id: .builtIn, policy: builtIn)]
             } else {
                 named = documents.map {
@@ -58,7 +58,7 @@ package struct RuleCache: Sendable {
     func summary(of counter: KeyName) -> CounterSummary? { counters[counter] }
 
     /// Sums the full cells of a counter, unless its summary is still valid.
-    mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: Life) {
+    mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: WriterGeneration) {
         guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),
             counters[counter]?.isCurrent(for: live) != true
         else { return }

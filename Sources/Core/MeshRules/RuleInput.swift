@@ -15,7 +15,7 @@ package struct RuleContext: Sendable {
     /// The signed changes to the membership of groups.
     package let fleet: FleetState
     /// How many writer generations form one lineage, from 2 to 64. Peers need not agree on it.
-    package let lineageLives: Int
+    package let lineageLengthMax: Int
     /// The erasures that are in force.
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
@@ -23,19 +23,19 @@ package struct RuleContext: Sendable {
     /// The records that stay purged although their purge lists are lost.
     package var barriers: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
-    let seal: StorageSeal?
+    let cipher: StorageCipher?
 
     package init(
-        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int,
-        fleet: FleetState = FleetState(), seal: StorageSeal? = nil
+        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLengthMax: Int,
+        fleet: FleetState = FleetState(), cipher: StorageCipher? = nil
     ) {
-        precondition(2...CommitHeader.inheritsMax ~= lineageLives, "\(lineageLives) lives")
-        self.lineageLives = lineageLives
+        precondition(2...CommitHeader.inheritsMax ~= lineageLengthMax, "\(lineageLengthMax) lives")
+        self.lineageLengthMax = lineageLengthMax
         self.root = root
         self.key = key
         self.certificates = certificates.map(fleet.cumulative)
         self.fleet = fleet
-        self.seal = seal
+        self.cipher = cipher
     }
 
     var mesh: MeshID { root.meshID }
@@ -50,15 +50,15 @@ package struct RuleContext: Sendable {
 /// The clock readings, random values and carried-over state with which a transaction begins.
 package struct RuleInput: Sendable {
     /// The current writer generation, which identifies the logs that this node appends to.
-    package let life: Life
+    package let generation: WriterGeneration
     /// The generations in which this process wrote before. A clone may have written in them too.
-    package let earlier: [Life]
+    package let earlierGenerations: [WriterGeneration]
     /// If so, the machine may have been restored from a snapshot. See `ClockJumpDetector`.
-    package let hasSkipped: Bool
+    package let hasClockJumped: Bool
     /// Whether positions of the feed are ahead of the clock, which was set back.
     package let isFeedAhead: Bool
     /// A fresh random generation, in case the transaction has to begin one.
-    package let spareLife: Life
+    package let spareGeneration: WriterGeneration
     /// A fresh random feed epoch, in case the transaction has to begin one.
     package let spareEpoch: [UInt8]
     /// The last timestamp that was issued.
@@ -84,16 +84,17 @@ package struct RuleInput: Sendable {
     package var cache: RuleCache = RuleCache()
 
     package init(
-        life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
+        generation: WriterGeneration, earlierGenerations: [WriterGeneration], hasClockJumped: Bool,
+        isFeedAhead: Bool, spareGeneration: WriterGeneration,
         spareEpoch: [UInt8],
         stamp: HybridTime, wall: UInt64, rights: RightsDirectory
     ) {
         self.rights = rights
-        self.life = life
-        self.earlier = earlier
-        self.hasSkipped = hasSkipped
+        self.generation = generation
+        self.earlierGenerations = earlierGenerations
+        self.hasClockJumped = hasClockJumped
         self.isFeedAhead = isFeedAhead
-        self.spareLife = spareLife
+        self.spareGeneration = spareGeneration
         self.spareEpoch = spareEpoch
         self.stamp = stamp
         self.wall = wall

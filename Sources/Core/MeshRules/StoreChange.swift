@@ -10,13 +10,13 @@ package import MeshTrust
 /// The store maintains whatever can be derived from them: feed positions, stale digest leaves, row
 /// checksums and undo usage. A record is *live* until another supersedes it. It is then retained
 /// for a while, so that it can be restored if its successor is revoked.
-package enum Change: Sendable {
+package enum StoreChange: Sendable {
     /// Inserts a record, which may be superseded already.
     case insert(NewRecord)
     /// Marks a live record as superseded.
     case supersede(LogName, UInt64, by: Dot, UndoShare)
     /// Changes which record supersedes a retained one.
-    case rekey(LogName, UInt64, by: Dot, UndoShare)
+    case setSuccessor(LogName, UInt64, by: Dot, UndoShare)
     /// Makes a superseded record live again, at a new feed position.
     case revive(LogName, UInt64)
     /// Deletes a record. If it was live, the feed reports that its key changed.
@@ -31,11 +31,11 @@ package enum Change: Sendable {
     indirect case head(LogName, LogHead, CommitHeader, Signature)
     case removeLog(LogName)
     /// Rewrites the stored hash of a record whose bytes are intact.
-    case mend(LogName, UInt64, Digest)
+    case repair(LogName, UInt64, Digest)
     /// Marks a record as lost. Digests omit it until it has been refetched.
     case hole(LogName, UInt64)
     /// Marks live records as lacking their commit. Digests omit them until it has been refetched.
-    case doubt(LogName, ClosedRange<UInt64>)
+    case unproven(LogName, ClosedRange<UInt64>)
     /// Clears `hole` and `unproven` for a range.
     case filled(LogName, ClosedRange<UInt64>)
     /// Deletes a corrupt row by the store's own row number.
@@ -56,12 +56,12 @@ package enum Change: Sendable {
     /// Deletes the feed's notices up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores a local value under a name. It is never replicated.
-    case mark(String, [UInt8])
+    case metadata(String, [UInt8])
     /// Stores a revocation permanently.
     indirect case revocation(Revocation)
-    case answer(String, StoredAnswer)
+    case idempotencyEntry(String, IdempotencyEntry)
     /// Switches this node to a new writer generation.
-    case life(Life)
+    case generation(WriterGeneration)
     /// Begins a new feed epoch, which invalidates all earlier cursors.
     case epoch([UInt8])
 }
@@ -71,7 +71,7 @@ package struct TouchedKeys: Sendable {
     /// Beyond this many keys, only their scopes are tracked.
     private static let namesMax = 64
     /// Any key may be touched.
-    package static let unknown = TouchedKeys(areUnknown: true, touchesMesh: true)
+    package static let unknown = TouchedKeys(areUnknown: true, touchesSystemScopes: true)
 
     package private(set) var names: Set<KeyName> = []
     package private(set) var scopes: Set<Scope> = []
@@ -82,13 +82,13 @@ package struct TouchedKeys: Sendable {
     /// Whether any key may be touched.
     package private(set) var areUnknown = false
     /// Whether a key of a system namespace may have changed.
-    package private(set) var touchesMesh = false
+    package private(set) var touchesSystemScopes = false
     /// The keys that may hold a permanent record or its copy, however many other keys there are.
     package private(set) var permanent: Set<KeyName> = []
     private var lastWhole: Scope?
 
     mutating func add(_ scope: Scope, _ key: RecordKey) {
-        if scope.isOfMesh,
+        if scope.isBuiltIn,
             let prefix = CopyCodec.keyPrefix(in: scope) ?? PermanentRecord.Kind(scope)?.keyPrefix,
             key.utf8.starts(with: prefix)
         {
@@ -108,31 +108,33 @@ package struct TouchedKeys: Sendable {
 
     private mutating func note(_ scope: Scope) {
         scopes.insert(scope)
-        if scope.isOfMesh { touchesMesh = true }
+        if scope.isBuiltIn { touchesSystemScopes = true }
     }
 
     /// Adds what a change may touch without naming it.
-    mutating func add(_ change: Change) {
+    mutating func add(_ change: StoreChange) {
         guard change.touchesUnknownKeys else { return }
         switch change {
         case .revive(let log, _), .remove(let log, _), .removePast(let log, _),
-            .removeLog(let log), .mend(let log, _, _):
+            .removeLog(let log), .repair(let log, _, _):
             addAll(of: log.scope)
             rewrittenScopes.insert(log.scope)
         case .notice(let name): add(name.scope, name.key)
-        default: (areUnknown, touchesMesh) = (true, true)
+        default: (areUnknown, touchesSystemScopes) = (true, true)
         }
     }
 }
 
-extension Change {
+extension StoreChange {
     /// Whether the change can alter the visible state of keys that `Workspace` has not listed.
     var touchesUnknownKeys: Bool {
         switch self {
-        case .revive, .remove, .removePast, .removeLog, .mend, .discard, .notice, .epoch: true
-        case .insert, .supersede, .rekey, .commit, .removeCommit, .head, .hole, .doubt, .filled,
-            .evidence, .forgetEvidence, .loser, .revocation, .answer, .life, .forgetLoser,
-            .forgetNotices, .mark:
+        case .revive, .remove, .removePast, .removeLog, .repair, .discard, .notice, .epoch: true
+        case .insert, .supersede, .setSuccessor, .commit, .removeCommit, .head, .hole, .unproven,
+            .filled,
+            .evidence, .forgetEvidence, .loser, .revocation, .idempotencyEntry, .generation,
+            .forgetLoser,
+            .forgetNotices, .metadata:
             false
         }
     }

@@ -6,7 +6,7 @@ package import MeshReplication
 internal import MeshTrust
 
 /// The namespaces that the mesh itself uses. Their policies are fixed, so no record changes them.
-package enum BuiltIn {
+package enum SystemNamespaces {
     /// Returns nil for an application's namespace.
     package static func policy(of namespace: String) -> NamespacePolicy? {
         switch namespace {
@@ -17,7 +17,7 @@ package enum BuiltIn {
         case AppToken.namespace: .tokens
         case FleetChange.namespace: .revocations
         case ContentSpecification.statusNamespace, Inquiry.namespace: .status
-        case ContentSpecification.freshNamespace: .fresh
+        case ContentSpecification.heartbeatNamespace: .fresh
         case NamespacePolicy.indexNamespace, NamespacePolicy.schemaNamespace,
             NamespacePolicy.statementNamespace:
             .indexes

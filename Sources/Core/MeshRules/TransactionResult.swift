@@ -5,17 +5,17 @@ package import MeshReplication
 package import MeshTrust
 
 /// What the store has to do after a call of `RecordTransaction.resume`.
-package enum Step: Sendable {
+package enum TransactionStep: Sendable {
     /// Apply the changes, perform the reads, and resume the transaction.
-    case more([Change], Needs)
+    case more([StoreChange], ReadSet)
     /// Apply the changes and commit.
-    case done([Change], Conclusion)
+    case done([StoreChange], TransactionResult)
 }
 
 /// The outcome of a transaction, which the store acts on once the changes are durable.
-package struct Conclusion: Sendable {
+package struct TransactionResult: Sendable {
     /// One result for each job, in order.
-    package var answers: [JobAnswer] = []
+    package var jobResults: [JobResult] = []
     /// This node's new commits, ready to be sent to peers.
     package var committed: [CommitsMessage] = []
     /// The revocations that took effect.
@@ -27,9 +27,9 @@ package struct Conclusion: Sendable {
     package var touched = TouchedKeys()
     package var growth = LogGrowth()
     /// Whether superseded records exceed their capacity, so that a trim job should follow.
-    package var wantsTrim = false
+    package var needsTrim = false
     /// This node's writer generation after the transaction.
-    package var life: Life
+    package var generation: WriterGeneration
     /// The feed epoch that the transaction began, if any.
     package var epoch: [UInt8]?
     /// The last timestamp that was issued.
@@ -52,15 +52,15 @@ package struct RuleCounts: Hashable, Sendable {
     package var verifications = 0
     package var forks = 0
     package var rewritten = 0
-    package var damaged = 0
-    package var signedAgain = 0
+    package var corrupt = 0
+    package var resigned = 0
     package var recordsRevoked = 0
     package var recordsRestored = 0
     package var undoDropped = 0
     package var losersDropped = 0
-    package var contextsCut = 0
-    package var sealed = 0
-    package var logsForgotten = 0
+    package var contextsTruncated = 0
+    package var summarised = 0
+    package var logsRemoved = 0
     package var waiting = 0
     package var transferred = 0
     package var transfersRefused = 0
@@ -79,15 +79,15 @@ package struct RuleCounts: Hashable, Sendable {
         verifications += other.verifications
         forks += other.forks
         rewritten += other.rewritten
-        damaged += other.damaged
-        signedAgain += other.signedAgain
+        corrupt += other.corrupt
+        resigned += other.resigned
         recordsRevoked += other.recordsRevoked
         recordsRestored += other.recordsRestored
         undoDropped += other.undoDropped
         losersDropped += other.losersDropped
-        contextsCut += other.contextsCut
-        sealed += other.sealed
-        logsForgotten += other.logsForgotten
+        contextsTruncated += other.contextsTruncated
+        summarised += other.summarised
+        logsRemoved += other.logsRemoved
         waiting += other.waiting
         transferred += other.transferred
         transfersRefused += other.transfersRefused

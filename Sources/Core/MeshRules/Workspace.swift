@@ -9,11 +9,11 @@ internal import MeshTrust
 ///
 /// Methods such as `insert` also update the loaded data, so that later jobs see earlier writes.
 struct Workspace {
-    private var facts = Facts()
+    private var loaded = ReadResults()
     /// The loaded records by sequence number, with the pending changes applied.
     private var records: [LogName: [UInt64: (held: HeldVersion, isLive: Bool)]] = [:]
-    private var lives: [Scope: ScopeLives] = [:]
-    private var changes: [Change] = []
+    private var generations: [Scope: ScopeGenerations] = [:]
+    private var changes: [StoreChange] = []
     private(set) var touched = TouchedKeys()
     private(set) var growth: LogGrowth = LogGrowth()
     /// The metrics of the changes so far.
@@ -29,43 +29,44 @@ struct Workspace {
     }
 
     /// Replaces the loaded data with the results of the latest reads.
-    mutating func absorb(_ new: Facts) {
-        facts = new
+    mutating func load(_ new: ReadResults) {
+        loaded = new
         records = new.records.mapValues { list in
             Dictionary(
                 list.map { ($0.held.dot.sequence, $0) }, uniquingKeysWith: { first, _ in first })
         }
-        lives = [:]
+        generations = [:]
         purgeLists = [:]
         for (name, family) in new.families {
-            lives[name.scope, default: ScopeLives()][node: name.node] = family.lives
+            generations[name.scope, default: ScopeGenerations()][node: name.node] =
+                family.generations
         }
     }
 
     /// Removes the pending changes, for the store to apply before its next reads.
-    mutating func takeChanges() -> [Change] {
+    mutating func takeChanges() -> [StoreChange] {
         defer { changes = [] }
         return changes
     }
 
     // MARK: Loaded data
 
-    var damage: Set<Damage> { facts.damage }
-    var revoked: RevokedLogs { facts.revoked }
-    var undoUsage: [UndoClass: UndoUsage] { facts.undoUsage }
-    var undoShares: [UndoShare: UndoUsage] { facts.undoShares }
-    var oldest: [KeptPlace] { facts.oldest }
-    var unproven: [KeptVersion] { facts.unproven }
-    var gaps: [LogName: [CommitGap]] { facts.gaps }
-    var undo: [LogName: [KeptVersion]] { facts.undo }
-    var kept: [FamilyName: [KeptVersion]] { facts.kept }
-    var logsOf: [NodeID: [LogName: UInt64]] { facts.logsOf }
-    var emptyLogs: Set<LogName> { facts.emptyLogs }
-    var strays: [LogName: Strays] { facts.strays }
+    var corruption: Set<CorruptItem> { loaded.corruption }
+    var revoked: RevokedLogs { loaded.revoked }
+    var undoUsage: [UndoClass: UndoUsage] { loaded.undoUsage }
+    var undoShares: [UndoShare: UndoUsage] { loaded.undoShares }
+    var oldest: [SupersededRow] { loaded.oldest }
+    var unproven: [ScopedVersion] { loaded.unproven }
+    var gaps: [LogName: [CommitGap]] { loaded.gaps }
+    var undo: [LogName: [ScopedVersion]] { loaded.undo }
+    var superseded: [LogFamilyID: [ScopedVersion]] { loaded.superseded }
+    var logsOf: [NodeID: [LogName: UInt64]] { loaded.logsOf }
+    var emptyLogs: Set<LogName> { loaded.emptyLogs }
+    var unlisted: [LogName: UnlistedCommits] { loaded.unlisted }
 
     /// Whether a commit of a revoked node is missing from the inventory of its valid commits.
-    func isStray(_ header: CommitHeader, in mesh: MeshID) -> Bool {
-        facts.inventories[header.log].map { !$0.lists(header.id(in: mesh)) } ?? false
+    func isUnlisted(_ header: CommitHeader, in mesh: MeshID) -> Bool {
+        loaded.inventories[header.log].map { !$0.lists(header.id(in: mesh)) } ?? false
     }
 
     func live(_ key: RecordKey, in scope: Scope) -> [HeldVersion] {
@@ -73,46 +74,49 @@ struct Workspace {
     }
 
     func live(_ name: KeyName) -> [HeldVersion] {
-        guard let versions = facts.keys[name] else {
+        guard let versions = loaded.keys[name] else {
             preconditionFailure("'\(name.key)' was not asked for")
         }
         return versions
     }
 
-    func counter(_ name: KeyName, writer: Life, adding: Increment? = nil) -> CounterView {
+    func counter(_ name: KeyName, writer: WriterGeneration, adding: Increment? = nil) -> CounterView
+    {
         CounterView(live(name), summary: cache.summary(of: name), writer: writer, adding: adding)
     }
 
-    func lives(in scope: Scope) -> ScopeLives { lives[scope] ?? ScopeLives() }
-
-    func family(_ name: FamilyName) -> Family { facts.families[name] ?? Family([:]) }
-
-    func head(_ log: LogName) -> LogHead {
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        return facts.families[name]?.heads[log.author.life] ?? LogHead.none
+    func generations(in scope: Scope) -> ScopeGenerations {
+        generations[scope] ?? ScopeGenerations()
     }
 
-    func certificates(of node: NodeID) -> [Certificate] { facts.certificates[node] ?? [] }
+    func family(_ name: LogFamilyID) -> LogFamily { loaded.families[name] ?? LogFamily([:]) }
 
-    func answer(_ name: String) -> StoredAnswer? { facts.idempotency[name] }
+    func head(_ log: LogName) -> LogHead {
+        let name = LogFamilyID(scope: log.scope, node: log.author.node)
+        return loaded.families[name]?.heads[log.author.generation] ?? LogHead.none
+    }
 
-    func mark(_ name: String) -> [UInt8]? { facts.marks[name] }
+    func certificates(of node: NodeID) -> [Certificate] { loaded.certificates[node] ?? [] }
+
+    func idempotencyEntry(_ name: String) -> IdempotencyEntry? { loaded.idempotency[name] }
+
+    func metadata(_ name: String) -> [UInt8]? { loaded.metadata[name] }
 
     /// The time before which the idempotency entries of this server's clients have been evicted.
-    var forgottenBefore: HybridTime? { facts.oldestAnswer?.trace?.origin }
+    var entriesEvictedBefore: HybridTime? { loaded.oldestOwnEntry?.trace?.origin }
 
-    func isLoser(_ name: Digest) -> Bool { facts.losers[name] != nil }
+    func isLoser(_ name: Digest) -> Bool { loaded.losers[name] != nil }
 
     /// Which records of a commit that lost a fork are retained for its author.
-    func recordsKept(of loser: Digest) -> Set<Int> { facts.losers[loser] ?? [] }
+    func retainedOffsets(of loser: Digest) -> Set<Int> { loaded.losers[loser] ?? [] }
 
-    func lastCommit(of log: LogName) -> HeldCommit? { facts.lastCommits[log] }
+    func lastCommit(of log: LogName) -> HeldCommit? { loaded.lastCommits[log] }
 
     /// The last header of a log, which is available even if its commit has been trimmed.
-    func end(of log: LogName) -> (header: CommitHeader, signature: Signature)? { facts.ends[log] }
+    func end(of log: LogName) -> (header: CommitHeader, signature: Signature)? { loaded.ends[log] }
 
     func commits(of log: LogName, overlapping range: ClosedRange<UInt64>) -> [HeldCommit] {
-        facts.commits[log].map { $0.overlapping(range) } ?? []
+        loaded.commits[log].map { $0.overlapping(range) } ?? []
     }
 
     func records(
@@ -137,12 +141,12 @@ struct Workspace {
 
     /// The policies of a namespace that are known, the one for new writes first.
     mutating func policies(of namespace: String, root: RootDocument) -> [NamedPolicy] {
-        cache.policies(of: namespace, in: facts.keys, root: root).named
+        cache.policies(of: namespace, in: loaded.keys, root: root).named
     }
 
     /// The signed policies of a namespace, in the same order; none if they were not loaded.
     mutating func policyDocuments(of namespace: String, root: RootDocument) -> [PolicyDocument] {
-        cache.policies(of: namespace, in: facts.keys, root: root).documents
+        cache.policies(of: namespace, in: loaded.keys, root: root).documents
     }
 
     mutating func purgeRule(of scope: Scope, root: RootDocument, now: UInt64) -> PurgeRule {
@@ -153,9 +157,9 @@ struct Workspace {
     /// adds.
     mutating func isListed(_ sequence: UInt64, of log: LogName) -> Bool {
         let name = KeyName(listOf: log, holding: sequence)
-        let list = purgeLists[name] ?? PurgeList(uniting: live(name).map(\.record))
+        let list = purgeLists[name] ?? PurgeList(merging: live(name).map(\.record))
         purgeLists[name] = list
-        return list.logs[log.author.life]?.contains(sequence) ?? false
+        return list.logs[log.author.generation]?.contains(sequence) ?? false
     }
 
     // MARK: Changes
@@ -164,10 +168,10 @@ struct Workspace {
     mutating func reserve(commits: Int, records count: Int, in log: LogName) {
         if changes.isEmpty { changes.reserveCapacity(commits + 2 * count + 1) }
         if records[log]?.isEmpty == true { records[log]?.reserveCapacity(count) }
-        if facts.commits[log]?.isEmpty == true { facts.commits[log]?.reserveCapacity(commits) }
+        if loaded.commits[log]?.isEmpty == true { loaded.commits[log]?.reserveCapacity(commits) }
     }
 
-    mutating func change(_ change: Change) {
+    mutating func change(_ change: StoreChange) {
         changes.append(change)
         touched.add(change)
         growth.add(change)
@@ -187,7 +191,7 @@ struct Workspace {
         guard superseded == nil else { return }
         if held.record.lifetime != nil { counts.lifetimeChanges += 1 }
         touched.add(scope, held.record.key)
-        facts.keys[KeyName(scope: scope, key: held.record.key), default: []].append(held)
+        loaded.keys[KeyName(scope: scope, key: held.record.key), default: []].append(held)
     }
 
     mutating func supersede(_ held: HeldVersion, in scope: Scope, by dot: Dot) {
@@ -196,15 +200,15 @@ struct Workspace {
         if !records.isEmpty { records[log]?[held.dot.sequence]?.isLive = false }
         changes.append(.supersede(log, held.dot.sequence, by: dot, undo))
         touched.add(scope, held.record.key)
-        forget(held.dot, of: KeyName(scope: scope, key: held.record.key))
+        removeLive(held.dot, of: KeyName(scope: scope, key: held.record.key))
     }
 
-    mutating func revive(_ kept: KeptVersion) {
-        let log = LogName(scope: kept.scope, author: kept.held.dot.author)
-        records[log]?[kept.held.dot.sequence]?.isLive = true
-        change(.revive(log, kept.held.dot.sequence))
-        facts.keys[KeyName(scope: kept.scope, key: kept.held.record.key), default: []]
-            .append(kept.held)
+    mutating func revive(_ version: ScopedVersion) {
+        let log = LogName(scope: version.scope, author: version.held.dot.author)
+        records[log]?[version.held.dot.sequence]?.isLive = true
+        change(.revive(log, version.held.dot.sequence))
+        loaded.keys[KeyName(scope: version.scope, key: version.held.record.key), default: []]
+            .append(version.held)
     }
 
     /// Removes a superseded record, which changes nothing that readers see.
@@ -218,46 +222,48 @@ struct Workspace {
         change(.remove(log, sequence))
         let known = records[log]?.removeValue(forKey: sequence)?.held.record.key
         let dot = Dot(author: log.author, sequence: sequence)
-        for name in known.map({ [KeyName(scope: log.scope, key: $0)] }) ?? Array(facts.keys.keys)
+        for name in known.map({ [KeyName(scope: log.scope, key: $0)] }) ?? Array(loaded.keys.keys)
         where name.scope == log.scope
-            && facts.keys[name]?.contains(where: { $0.dot == dot }) == true
+            && loaded.keys[name]?.contains(where: { $0.dot == dot }) == true
         {
-            forget(dot, of: name)
+            removeLive(dot, of: name)
         }
     }
 
-    private mutating func forget(_ dot: Dot, of name: KeyName) {
-        if facts.keys[name]?.contains(where: { $0.record.lifetime != nil }) == true {
+    private mutating func removeLive(_ dot: Dot, of name: KeyName) {
+        if loaded.keys[name]?.contains(where: { $0.record.lifetime != nil }) == true {
             counts.lifetimeChanges += 1
         }
-        facts.keys[name]?.removeAll { $0.dot == dot }
+        loaded.keys[name]?.removeAll { $0.dot == dot }
     }
 
     /// Updates the loaded head of a log, for later jobs of the transaction.
     private mutating func update(_ log: LogName, _ head: LogHead) {
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        facts.families[name, default: Family([:])].set(log.author.life, head)
-        lives[log.scope, default: ScopeLives()][node: log.author.node] = family(name).lives
+        let name = LogFamilyID(scope: log.scope, node: log.author.node)
+        loaded.families[name, default: LogFamily([:])].set(log.author.generation, head)
+        generations[log.scope, default: ScopeGenerations()][node: log.author.node] =
+            family(name).generations
     }
 
     mutating func set(
         _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature
     ) {
         var head = head
-        if let shown = head.shown, shown.forksAt == nil, shown.through <= head.frontier {
+        if let evidence = head.evidence, evidence.forksAt == nil, evidence.through <= head.frontier
+        {
             // The log has caught up with the evidence, which is now redundant.
-            head.shown = nil
+            head.evidence = nil
             changes.append(.forgetEvidence(log))
         }
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        growth.move(log, to: head.frontier, in: facts.families[name])
+        let name = LogFamilyID(scope: log.scope, node: log.author.node)
+        growth.move(log, to: head.frontier, in: loaded.families[name])
         changes.append(.head(log, head, header, signature))
-        facts.ends[log] = (header, signature)
+        loaded.ends[log] = (header, signature)
         update(log, head)
     }
 
     /// What contradictory headers add to the known extent of a fork.
-    enum ForkNews {
+    enum ForkUpdate {
         /// The fork began at this sequence number, which is earlier than was known.
         case began(UInt64)
         /// A branch is longer than was known.
@@ -265,24 +271,27 @@ struct Workspace {
     }
 
     /// Adds contradictory headers to a log's head. Returns nil if they show nothing new.
-    mutating func fork(_ log: LogName, _ headers: [CommitHeader], in mesh: MeshID) -> ForkNews? {
+    mutating func recordFork(_ log: LogName, _ headers: [CommitHeader], in mesh: MeshID)
+        -> ForkUpdate?
+    {
         var head = head(log)
-        guard let shown = LogHead.Shown(headers, in: mesh), let first = shown.forksAt else {
+        guard let evidence = LogHead.Evidence(headers, in: mesh), let first = evidence.forksAt
+        else {
             return nil
         }
         let isEarlier = first < head.forksAt ?? .max
         // The frontier does not count as evidence, because the last commit may lose the fork.
-        guard isEarlier || shown.through > head.shown?.through ?? 0 else { return nil }
-        head.show(shown)
+        guard isEarlier || evidence.through > head.evidence?.through ?? 0 else { return nil }
+        head.addEvidence(evidence)
         update(log, head)
         return isEarlier ? .began(first) : .wentFurther
     }
 
     /// Stores a header as proof that its author has written that far.
-    mutating func witness(_ header: CommitHeader, _ signature: Signature, in mesh: MeshID) {
+    mutating func storeEvidence(_ header: CommitHeader, _ signature: Signature, in mesh: MeshID) {
         var head = head(header.log)
-        guard let shown = LogHead.Shown([header], in: mesh) else { return }
-        head.show(shown)
+        guard let evidence = LogHead.Evidence([header], in: mesh) else { return }
+        head.addEvidence(evidence)
         changes.append(.evidence(header.log, [SignedHeader(header, signature)]))
         update(header.log, head)
     }
@@ -295,13 +304,13 @@ struct Workspace {
     }
 
     /// Later jobs of the transaction see the commit if they have loaded commits of its log.
-    mutating func keep(
+    mutating func storeCommit(
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
         parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
     ) {
         change(.commit(header, signature, proof, parity))
-        guard facts.commits[header.log] != nil else { return }
-        facts.commits[header.log]?.put(
+        guard loaded.commits[header.log] != nil else { return }
+        loaded.commits[header.log]?.put(
             HeldCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: rows()))
     }
@@ -317,7 +326,7 @@ struct Workspace {
         if proof.isEmpty, commit.header.first > 1 {
             removeCommit(commit.header)
         } else if !dropped.isEmpty {
-            keep(
+            storeCommit(
                 commit.header, commit.signature, proof: proof,
                 parity: commit.parity.dropping(dropped),
                 rows: commit.rows.filter { removed[$0.key] == nil })
@@ -326,21 +335,21 @@ struct Workspace {
 
     mutating func removeCommit(_ header: CommitHeader) {
         change(.removeCommit(header.log, first: header.first))
-        facts.commits[header.log]?.remove(first: header.first)
+        loaded.commits[header.log]?.remove(first: header.first)
     }
 
     mutating func add(_ revocation: Revocation) {
         changes.append(.revocation(revocation))
-        facts.revoked.add(revocation)
+        loaded.revoked.add(revocation)
     }
 
-    mutating func setMark(_ name: String, to value: [UInt8]) {
-        changes.append(.mark(name, value))
-        facts.marks[name] = value
+    mutating func setMetadata(_ name: String, to value: [UInt8]) {
+        changes.append(.metadata(name, value))
+        loaded.metadata[name] = value
     }
 
-    mutating func remember(_ name: String, _ answer: StoredAnswer) {
-        changes.append(.answer(name, answer))
-        facts.idempotency[name] = answer
+    mutating func storeEntry(_ name: String, _ entry: IdempotencyEntry) {
+        changes.append(.idempotencyEntry(name, entry))
+        loaded.idempotency[name] = entry
     }
 }

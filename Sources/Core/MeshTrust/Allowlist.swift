@@ -9,7 +9,7 @@ package import MeshCrypto
 /// it has legitimately signed so far, and every other signature by it is invalid. The root document
 /// contains the list's hash, so both change together. The format is in the article
 /// `TrustDocuments`.
-package struct Honours: Hashable, Sendable {
+package struct Allowlist: Hashable, Sendable {
     package static let countMax = 524_288
     /// The most entries that servers before wire version 4 accept.
     package static let legacyCountMax = 16_384
@@ -52,19 +52,19 @@ package struct Honours: Hashable, Sendable {
     }
 
     /// The entry for a document: the hash of its signed message, with a zero mesh ID.
-    package static func name(of body: [UInt8], for context: SigningContext) -> Digest {
+    package static func entry(of body: [UInt8], for context: SigningContext) -> Digest {
         Blake2b.hash(context.message(mesh: .zero, body: body))
     }
 
     package var count: Int { encoded.count / 32 }
 
-    package func contains(_ name: Digest) -> Bool {
+    package func contains(_ entry: Digest) -> Bool {
         var (low, high): (Int, Int) = (0, count)
         while low < high {
             let middle: Int = (low + high) / 2
-            if self[middle] < name { low = middle + 1 } else { high = middle }
+            if self[middle] < entry { low = middle + 1 } else { high = middle }
         }
-        return low < count && self[low] == name
+        return low < count && self[low] == entry
     }
 
     package var entries: [Digest] { (0..<count).map { self[$0] } }

@@ -20,7 +20,7 @@ package final class Certificate: Hashable, Sendable {
     package let linkKey: Bytes32
     package let ticket: Ticket
     /// False if a retired key signed the ticket and the root document's allowlist omits it.
-    package let stands: Bool
+    package let isTrusted: Bool
     package let fingerprint: Fingerprint
     /// The operator's approval; nil if it is pending or not required.
     package let approval: SignedDocument?
@@ -40,46 +40,46 @@ package final class Certificate: Hashable, Sendable {
         writer.append(enrolKey)
         writer.append(enrolSignature.bytes)
         let body = writer.bytes
-        var whole = WireWriter()
-        whole.medium(body)
-        whole.append(ticketKey.sign(body, for: .certificate, in: mesh).bytes)
-        whole.append(node.sign(body, for: .certificate, in: mesh).bytes)
+        var envelope = WireWriter()
+        envelope.medium(body)
+        envelope.append(ticketKey.sign(body, for: .certificate, in: mesh).bytes)
+        envelope.append(node.sign(body, for: .certificate, in: mesh).bytes)
         self.node = node.publicKey.node
         self.linkKey = linkKey
         self.ticket = ticket
-        stands = true
+        isTrusted = true
         fingerprint = Fingerprint(ofBody: body, in: mesh)
         approval = nil
-        encoded = whole.bytes
+        encoded = envelope.bytes
         groupOverrides = [:]
     }
 
     /// Checks that decoding may skip, so that a node can start with its own certificate and an
     /// operator can inspect one that awaits approval.
-    package struct Lack: OptionSet, Sendable {
+    package struct Waivers: OptionSet, Sendable {
         package let rawValue: UInt8
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// Accepts a ticket or an approval that a retired key signed.
-        package static let goodKey = Lack(rawValue: 1)
+        package static let trustedKey = Waivers(rawValue: 1)
         /// Accepts a certificate that lacks a required approval.
-        package static let approval = Lack(rawValue: 2)
+        package static let approval = Waivers(rawValue: 2)
     }
 
     /// Whether it has an approval or needs none.
     package var isApproved: Bool { approval != nil || !ticket.needsApproval }
 
     /// Whether this is the approved form of `pending`.
-    package func completes(_ waiting: Certificate) -> Bool {
-        !waiting.isApproved && isApproved && fingerprint == waiting.fingerprint
+    package func completes(_ pending: Certificate) -> Bool {
+        !pending.isApproved && isApproved && fingerprint == pending.fingerprint
     }
 
     /// Decodes a certificate and verifies its chain up to `root`.
     ///
     /// - Parameter waivers: the checks to skip. An invalid approval is always an error.
     package init(
-        decoding bytes: [UInt8], root: RootDocument, mayLack lack: Lack = []
+        decoding bytes: [UInt8], root: RootDocument, waiving waivers: Waivers = []
     ) throws(TrustError) {
         let body: [UInt8]
         let approval: SignedDocument?
@@ -107,10 +107,10 @@ package final class Certificate: Hashable, Sendable {
             throw .malformed("certificate", error)
         }
         let keys = (VerifyingKey(enrolKey), VerifyingKey(ticket.key), VerifyingKey(node))
-        let standing = root.standing(of: enrolKey, as: .enrol, of: ticketBody, for: .ticket)
-        guard let standing else { throw .unknownEnrolKey }
-        stands = standing == .good
-        guard stands || lack.contains(.goodKey) else { throw .retiredEnrolKey }
+        let status = root.status(of: enrolKey, as: .enrol, of: ticketBody, for: .ticket)
+        guard let status else { throw .unknownEnrolKey }
+        isTrusted = status == .trusted
+        guard isTrusted || waivers.contains(.trustedKey) else { throw .retiredEnrolKey }
         guard keys.0.isValid, keys.1.isValid, keys.2.isValid else { throw .weakKey }
         let mesh = root.meshID
         guard keys.0.verify(signatures.enrol, of: ticketBody, for: .ticket, in: mesh) else {
@@ -123,7 +123,7 @@ package final class Certificate: Hashable, Sendable {
         self.approval = approval
         encoded = bytes
         groupOverrides = [:]
-        try judgeApproval(by: root, lack)
+        try validateApproval(by: root, waivers)
     }
 
     private static func approval(
@@ -134,18 +134,18 @@ package final class Certificate: Hashable, Sendable {
             decoding: try reader.take(reader.left), name: "approval", limit: 32)
     }
 
-    private func judgeApproval(by root: RootDocument, _ lack: Lack) throws(TrustError) {
+    private func validateApproval(by root: RootDocument, _ waivers: Waivers) throws(TrustError) {
         guard let approval else {
-            guard isApproved || lack.contains(.approval) else { throw .notApproved }
+            guard isApproved || waivers.contains(.approval) else { throw .notApproved }
             return
         }
         // Refuse an unnecessary approval too, so that a certificate has only its canonical forms.
         guard ticket.needsApproval, approval.body == fingerprint.hash.array else {
             throw .badSignature("approval")
         }
-        let standing = try approval.verify(
+        let status = try approval.verify(
             "approval", .approval, by: .enrol, root: root, unknown: .unknownEnrolKey)
-        guard standing == .good || lack.contains(.goodKey) else { throw .retiredEnrolKey }
+        guard status == .trusted || waivers.contains(.trustedKey) else { throw .retiredEnrolKey }
     }
 
     /// Returns the certificate with an approval signed by `key`.
@@ -156,7 +156,7 @@ package final class Certificate: Hashable, Sendable {
 
     private init(_ other: Certificate, adding approval: SignedDocument?, groups: [String: Bool]) {
         (node, linkKey, ticket) = (other.node, other.linkKey, other.ticket)
-        (stands, fingerprint) = (other.stands, other.fingerprint)
+        (isTrusted, fingerprint) = (other.isTrusted, other.fingerprint)
         self.approval = approval ?? other.approval
         encoded = approval.map { other.encoded + $0.encoded } ?? other.encoded
         groupOverrides = groups
@@ -165,10 +165,13 @@ package final class Certificate: Hashable, Sendable {
     /// Whether the ticket or approval of a previously verified certificate was signed by a key that
     /// is now retired, and is not on the allowlist. Returns false for malformed bytes.
     package static func isRetired(_ bytes: [UInt8], root: RootDocument) -> Bool {
-        var whole = WireReader(bytes)
-        guard let body = try? whole.medium("certificate", limit: byteCountMax) else { return false }
-        if (try? whole.take(2 * Signature.byteCount)) != nil, let approval = try? approval(&whole),
-            root.standing(of: approval.key, as: .enrol, of: approval.body, for: .approval)
+        var envelope = WireReader(bytes)
+        guard let body = try? envelope.medium("certificate", limit: byteCountMax) else {
+            return false
+        }
+        if (try? envelope.take(2 * Signature.byteCount)) != nil,
+            let approval = try? approval(&envelope),
+            root.status(of: approval.key, as: .enrol, of: approval.body, for: .approval)
                 == .retired
         {
             return true
@@ -178,7 +181,7 @@ package final class Certificate: Hashable, Sendable {
             let ticket = try? fields.medium("ticket", limit: byteCountMax),
             let key: Bytes32 = try? fields.bytes32()
         else { return false }
-        return root.standing(of: key, as: .enrol, of: ticket, for: .ticket) == .retired
+        return root.status(of: key, as: .enrol, of: ticket, for: .ticket) == .retired
     }
 
     /// Whether a grant allows `verb` in `scope`.
@@ -210,7 +213,7 @@ package final class Certificate: Hashable, Sendable {
     }
 
     package static func == (lhs: Certificate, rhs: Certificate) -> Bool {
-        lhs.encoded == rhs.encoded && lhs.stands == rhs.stands
+        lhs.encoded == rhs.encoded && lhs.isTrusted == rhs.isTrusted
             && lhs.groupOverrides == rhs.groupOverrides
     }
 

@@ -101,7 +101,7 @@ package struct FleetChange: Hashable, Sendable {
 
     /// Whether a current key signed it, or the rotation that retired its key retained it.
     package func isValid(under root: RootDocument) -> Bool {
-        root.standing(of: document.key, as: .enrol, of: document.body, for: .fleet) == .good
+        root.status(of: document.key, as: .enrol, of: document.body, for: .fleet) == .trusted
     }
 
     /// A total order on the changes of one setting: the later wins, then a removal, then the hash.

@@ -40,15 +40,15 @@ package struct Inventory: Sendable {
 
     /// Whether any list contains the commit, so that it remains valid.
     package func lists(_ commit: Digest) -> Bool {
-        let wanted = Self.prefix(commit)
-        return lists.contains { Self.holds(wanted, $0) }
+        let truncated = Self.prefix(commit)
+        return lists.contains { Self.isListed(truncated, $0) }
     }
 
     private static func prefix(_ id: Digest) -> [UInt8] { Array(id.array.prefix(idByteCount)) }
 
-    private static func holds(_ id: [UInt8], _ list: [UInt8]) -> Bool {
-        func entry(_ place: Int) -> ArraySlice<UInt8> {
-            list[(place * idByteCount)..<((place + 1) * idByteCount)]
+    private static func isListed(_ id: [UInt8], _ list: [UInt8]) -> Bool {
+        func entry(_ index: Int) -> ArraySlice<UInt8> {
+            list[(index * idByteCount)..<((index + 1) * idByteCount)]
         }
         var (low, high) = (0, list.count / idByteCount)
         while low < high {
@@ -61,7 +61,6 @@ package struct Inventory: Sendable {
         }
         return low < list.count / idByteCount && entry(low).elementsEqual(id)
     }
-
 
     package static func name(of list: [UInt8]) -> [UInt8] {
         Array(Blake2b.hash(list).array.prefix(nameByteCount))

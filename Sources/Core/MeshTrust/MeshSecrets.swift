@@ -49,8 +49,8 @@ package struct SecretDocument: Hashable, Sendable {
     }
 
     /// Whether a current enrol key signed it, or the root document's allowlist retains it.
-    package func isGood(under root: RootDocument) -> Bool {
-        root.standing(of: key, as: .enrol, of: body, for: .secret) == .good
+    package func isTrusted(under root: RootDocument) -> Bool {
+        root.status(of: key, as: .enrol, of: body, for: .secret) == .trusted
     }
 
     /// Decodes and verifies a document. It accepts a retired key, even a stolen one: a node that
@@ -116,9 +116,9 @@ package struct MeshSecrets: Hashable, Sendable {
     ///
     /// Epochs must be consecutive. Otherwise a thief of an enrol key could jump to the highest
     /// epoch, lock out the nodes that missed it and prevent all further rotations.
-    package func taking(_ change: SecretDocument, root: RootDocument) -> MeshSecrets? {
-        let (following, isOver) = newest.epoch.addingReportingOverflow(1)
-        guard !isOver, change.secret.epoch <= following, change.isGood(under: root) else {
+    package func applying(_ change: SecretDocument, root: RootDocument) -> MeshSecrets? {
+        let (nextEpoch, overflow) = newest.epoch.addingReportingOverflow(1)
+        guard !overflow, change.secret.epoch <= nextEpoch, change.isTrusted(under: root) else {
             return nil
         }
         let next = MeshSecrets(first, changes: changes + [change])

@@ -9,7 +9,7 @@ package import MeshCrypto
 /// to a log that the operator overlooked. The format is in the article `TrustDocuments`.
 package struct Revocation: Hashable, Sendable {
     package static let byteCountMax = 60 << 10
-    package static let cutsMax = 1024
+    package static let cutoffsMax = 1024
     package static let serialsMax = 16
     package static let reasonBytesMax = 200
     /// The namespace whose records are revocations.
@@ -25,24 +25,26 @@ package struct Revocation: Hashable, Sendable {
     private static let spanByteCountMax = 512
 
     /// The point after which one of the node's logs is void.
-    package struct Cut: Hashable, Comparable, Sendable {
+    package struct Cutoff: Hashable, Comparable, Sendable {
         package let scope: Scope
-        package let life: Life
+        package let generation: WriterGeneration
         /// The last valid sequence number, at least 1.
         package let through: UInt64
         /// The names of the `Inventory` lists of valid commits; empty if those were not all known.
         package let lists: [[UInt8]]
 
-        package init(scope: Scope, life: Life, through: UInt64, lists: [[UInt8]] = []) {
+        package init(
+            scope: Scope, generation: WriterGeneration, through: UInt64, lists: [[UInt8]] = []
+        ) {
             self.scope = scope
-            self.life = life
+            self.generation = generation
             self.through = through
             self.lists = lists
         }
 
-        package var log: Log { Log(scope: scope, life: life) }
+        package var log: Log { Log(scope: scope, generation: generation) }
 
-        package static func < (lhs: Cut, rhs: Cut) -> Bool {
+        package static func < (lhs: Cutoff, rhs: Cutoff) -> Bool {
             (lhs.log, lhs.through) < (rhs.log, rhs.through)
         }
     }
@@ -55,23 +57,23 @@ package struct Revocation: Hashable, Sendable {
     /// The range of logs that this document covers.
     package let span: Span
     /// In ascending order.
-    package let cuts: [Cut]
+    package let cutoffs: [Cutoff]
     /// The serials of the node's tickets, ascending. Any other node that enrolled with a copy of
     /// one of them is excluded too.
     package let serials: [[UInt8]]
     /// False if a retired key signed it and the root document's allowlist omits it.
-    package let stands: Bool
+    package let isTrusted: Bool
     /// The signed bytes.
     package let body: [UInt8]
     package let encoded: [UInt8]
 
     /// Makes and signs a revocation; the caller has checked that it `fits`.
     package init(
-        of node: NodeID, created: UInt64, reason: String, span: Span = .all, cuts: [Cut],
+        of node: NodeID, created: UInt64, reason: String, span: Span = .all, cutoffs: [Cutoff],
         serials: [[UInt8]] = [], key: SigningKey, mesh: MeshID
     ) {
-        precondition(Self.fits(reason: reason, cuts: cuts), "the caller checks the size")
-        precondition(cuts.allSatisfy { span.contains($0.log) }, "a cutoff is outside the span")
+        precondition(Self.fits(reason: reason, cutoffs: cutoffs), "the caller checks the size")
+        precondition(cutoffs.allSatisfy { span.contains($0.log) }, "a cutoff is outside the span")
         precondition(
             serials.count <= Self.serialsMax
                 && serials.allSatisfy { $0.count == Ticket.serialByteCount },
@@ -80,27 +82,28 @@ package struct Revocation: Hashable, Sendable {
         self.created = created
         self.reason = reason
         self.span = span
-        self.cuts = cuts.sorted()
+        self.cutoffs = cutoffs.sorted()
         self.serials = serials.sorted { $0.lexicographicallyPrecedes($1) }
         body = Self.body(
-            of: node, created: created, reason: reason, span: span, cuts: self.cuts,
+            of: node, created: created, reason: reason, span: span, cutoffs: self.cutoffs,
             serials: self.serials)
-        stands = true
+        isTrusted = true
         encoded = SignedDocument(body, .revocation, key: key, mesh: mesh).encoded
     }
 
     /// Whether a revocation with these parts keeps to the limits.
-    package static func fits(reason: String, cuts: [Cut]) -> Bool {
-        guard cuts.count <= cutsMax, reason.utf8.count <= reasonBytesMax else { return false }
-        let most = Array(
+    package static func fits(reason: String, cutoffs: [Cutoff]) -> Bool {
+        guard cutoffs.count <= cutoffsMax, reason.utf8.count <= reasonBytesMax else { return false }
+        let maxSerials = Array(
             repeating: [UInt8](repeating: 0, count: Ticket.serialByteCount), count: serialsMax)
         let body = body(
-            of: .zero, created: 0, reason: reason, span: .all, cuts: cuts, serials: most)
+            of: .zero, created: 0, reason: reason, span: .all, cutoffs: cutoffs, serials: maxSerials
+        )
         return body.count + spanByteCountMax + 2 + 32 + Signature.byteCount <= byteCountMax
     }
 
     private static func body(
-        of node: NodeID, created: UInt64, reason: String, span: Span, cuts: [Cut],
+        of node: NodeID, created: UInt64, reason: String, span: Span, cutoffs: [Cutoff],
         serials: [[UInt8]]
     ) -> [UInt8] {
         var body = WireWriter()
@@ -108,13 +111,13 @@ package struct Revocation: Hashable, Sendable {
         body.append(node)
         body.u64(created)
         body.short(reason.utf8)
-        body.u16(UInt16(cuts.count))
-        for cut in cuts {
-            body.scope(cut.scope)
-            body.u64(cut.life.value)
-            body.u64(cut.through)
-            body.u8(UInt8(cut.lists.count))
-            for name in cut.lists { body.append(name) }
+        body.u16(UInt16(cutoffs.count))
+        for cutoff in cutoffs {
+            body.scope(cutoff.scope)
+            body.u64(cutoff.generation.value)
+            body.u64(cutoff.through)
+            body.u8(UInt8(cutoff.lists.count))
+            for name in cutoff.lists { body.append(name) }
         }
         body.u8((serials.isEmpty ? 0 : 1) + (span == .all ? 0 : 1))
         if !serials.isEmpty {
@@ -143,17 +146,17 @@ package struct Revocation: Hashable, Sendable {
             node = try fields.bytes32()
             created = try fields.u64()
             reason = try Self.reason(&fields)
-            let cuts = try Self.cuts(&fields)
+            let cutoffs = try Self.cutoffs(&fields)
             let (serials, span) = try Self.extensions(&fields)
             try fields.finish()
-            guard cuts.allSatisfy({ span.contains($0.log) }) else { throw .invalid("span") }
-            (self.cuts, self.serials, self.span) = (cuts, serials, span)
+            guard cutoffs.allSatisfy({ span.contains($0.log) }) else { throw .invalid("span") }
+            (self.cutoffs, self.serials, self.span) = (cutoffs, serials, span)
         } catch {
             throw .malformed("revocation", error)
         }
-        let standing = try document.verify(
+        let status = try document.verify(
             "revocation", .revocation, by: .revoke, root: root, unknown: .unknownRevokeKey)
-        stands = standing == .good
+        isTrusted = status == .trusted
         body = document.body
         encoded = bytes
     }
@@ -200,18 +203,18 @@ package struct Revocation: Hashable, Sendable {
         return list
     }
 
-    private static func cuts(_ reader: inout WireReader) throws(WireError) -> [Cut] {
+    private static func cutoffs(_ reader: inout WireReader) throws(WireError) -> [Cutoff] {
         let count = Int(try reader.u16())
-        guard count <= cutsMax else { throw .tooLong("cuts", count, limit: cutsMax) }
-        var list: [Cut] = []
+        guard count <= cutoffsMax else { throw .tooLong("cuts", count, limit: cutoffsMax) }
+        var list: [Cutoff] = []
         for _ in 0..<count {
-            let cut = Cut(
-                scope: try reader.scope(), life: Life(try reader.u64()),
+            let cutoff = Cutoff(
+                scope: try reader.scope(), generation: WriterGeneration(try reader.u64()),
                 through: try reader.sequence(), lists: try names(&reader))
             if let last = list.last {
-                guard last.log < cut.log else { throw .unordered("cuts") }
+                guard last.log < cutoff.log else { throw .unordered("cuts") }
             }
-            list.append(cut)
+            list.append(cutoff)
         }
         return list
     }

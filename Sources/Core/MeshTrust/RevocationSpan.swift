@@ -6,15 +6,15 @@ extension Revocation {
     /// Identifies one log of the revoked node.
     package struct Log: Hashable, Comparable, Sendable {
         package let scope: Scope
-        package let life: Life
+        package let generation: WriterGeneration
 
-        package init(scope: Scope, life: Life) {
+        package init(scope: Scope, generation: WriterGeneration) {
             self.scope = scope
-            self.life = life
+            self.generation = generation
         }
 
         package static func < (lhs: Log, rhs: Log) -> Bool {
-            (lhs.scope, lhs.life) < (rhs.scope, rhs.life)
+            (lhs.scope, lhs.generation) < (rhs.scope, rhs.generation)
         }
     }
 
@@ -41,32 +41,32 @@ extension Revocation {
     }
 
     /// The contents of one of several revocations that together cover all logs of a node.
-    package struct Share: Sendable {
+    package struct Part: Sendable {
         package let span: Span
-        package let cuts: [Cut]
+        package let cutoffs: [Cutoff]
     }
 
     /// Splits cutoffs among as many revocations as needed, and at least one.
     ///
     /// - Parameter countMax: the maximum number of cutoffs per revocation.
-    package static func shares(
-        of cuts: [Cut], reason: String, most: Int = cutsMax
-    ) -> [Share] {
-        var shares: [Share] = []
-        var left = cuts.sorted()[...]
+    package static func parts(
+        of cutoffs: [Cutoff], reason: String, countMax: Int = cutoffsMax
+    ) -> [Part] {
+        var parts: [Part] = []
+        var remaining = cutoffs.sorted()[...]
         var after: Log?
         repeat {
-            var count = min(left.count, most)
-            while count > 1, !fits(reason: reason, cuts: Array(left.prefix(count))) {
+            var count = min(remaining.count, countMax)
+            while count > 1, !fits(reason: reason, cutoffs: Array(remaining.prefix(count))) {
                 count -= (count + 7) / 8
             }
-            let taken = Array(left.prefix(count))
-            left = left.dropFirst(count)
-            let through = left.isEmpty ? nil : taken.last?.log
-            shares.append(Share(span: Span(after: after, through: through), cuts: taken))
+            let taken = Array(remaining.prefix(count))
+            remaining = remaining.dropFirst(count)
+            let through = remaining.isEmpty ? nil : taken.last?.log
+            parts.append(Part(span: Span(after: after, through: through), cutoffs: taken))
             after = through
-        } while !left.isEmpty
-        return shares
+        } while !remaining.isEmpty
+        return parts
     }
 }
 
@@ -77,7 +77,7 @@ extension Revocation.Span {
         writer.u8((after == nil ? 0 : Self.hasAfter) | (through == nil ? 0 : Self.hasThrough))
         for log in [after, through].compactMap(\.self) {
             writer.scope(log.scope)
-            writer.u64(log.life.value)
+            writer.u64(log.generation.value)
         }
     }
 
@@ -85,7 +85,8 @@ extension Revocation.Span {
         let ends = try reader.u8()
         guard (1...3).contains(ends) else { throw .invalid("span") }
         func log() throws(WireError) -> Revocation.Log {
-            Revocation.Log(scope: try reader.scope(), life: Life(try reader.u64()))
+            Revocation.Log(
+                scope: try reader.scope(), generation: WriterGeneration(try reader.u64()))
         }
         after = ends & Self.hasAfter == 0 ? nil : try log()
         through = ends & Self.hasThrough == 0 ? nil : try log()

@@ -51,14 +51,14 @@ package final class RootDocument: Sendable {
         /// The hash of the previous version's signed message.
         package let previous: Digest
         /// The hash of this version's `Allowlist`.
-        package let honours: Digest
+        package let allowlist: Digest
     }
 
     /// All versions, the newest last.
     package let versions: [Version]
     package let current: Version
     /// The signatures of retired keys that remain valid; empty unless `hasAllowlist`.
-    package let honours: Honours
+    package let allowlist: Allowlist
     package let meshID: MeshID
 
     package var version: UInt32 { current.number }
@@ -67,7 +67,7 @@ package final class RootDocument: Sendable {
     package var revokeKeys: [Bytes32] { current.revokeKeys }
 
     /// Whether the current version's allowlist is present. A new node gets it from its first peer.
-    package var isWhole: Bool { current.link.map { $0.honours == honours.hash } ?? true }
+    package var hasAllowlist: Bool { current.link.map { $0.allowlist == allowlist.hash } ?? true }
 
     /// Makes and signs the first version with all the given root keys.
     package init(
@@ -87,7 +87,7 @@ package final class RootDocument: Sendable {
             fields, body, signatures: Self.sign(message, fields.roots, signers: roots), earlier: [])
         versions = [version]
         current = version
-        honours = Honours([])
+        allowlist = Allowlist([])
         meshID = MeshID(Blake2b.hash(message).bytes)
     }
 
@@ -97,13 +97,13 @@ package final class RootDocument: Sendable {
     /// - Throws: the error that a decoder would report, if the result is invalid.
     package func next(
         created: UInt64, threshold: UInt8, roots: [Bytes32], enrol: [Bytes32],
-        revoke: [Bytes32], honours: Honours, signers: [SigningKey]
+        revoke: [Bytes32], allowlist: Allowlist, signers: [SigningKey]
     ) throws(TrustError) -> RootDocument {
         guard version < .max else { throw .tooManyVersions }
         let fields = Fields(
             number: version + 1, name: name, created: created, threshold: threshold,
             roots: roots.sorted(), enrol: enrol.sorted(), revoke: revoke.sorted(),
-            link: Link(previous: Self.hash(current, in: meshID), honours: honours.hash))
+            link: Link(previous: Self.hash(current, in: meshID), allowlist: allowlist.hash))
         let body = fields.body
         let message = SigningContext.root.message(mesh: meshID, body: body)
         var writer = WireWriter()
@@ -112,7 +112,7 @@ package final class RootDocument: Sendable {
             Version(
                 fields, body, signatures: Self.sign(message, fields.roots, signers: signers),
                 earlier: Self.sign(message, current.rootKeys, signers: signers)), to: &writer)
-        return try RootDocument(decoding: writer.bytes, honours: honours)
+        return try RootDocument(decoding: writer.bytes, allowlist: allowlist)
     }
 
     /// Decodes a document and verifies the format, keys and signatures of every version.
@@ -121,7 +121,7 @@ package final class RootDocument: Sendable {
     ///   - allowlist: is ignored unless it belongs to the newest version.
     ///   - mesh: the expected mesh. Another mesh's document is refused before any signature check.
     package init(
-        decoding bytes: [UInt8], honours: Honours = Honours([]), of mesh: MeshID? = nil
+        decoding bytes: [UInt8], allowlist: Allowlist = Allowlist([]), of mesh: MeshID? = nil
     ) throws(TrustError) {
         guard bytes.count <= Self.chainBytesMax else {
             throw .malformed(
@@ -140,8 +140,8 @@ package final class RootDocument: Sendable {
         while reader.left > 0 {
             guard versions.count < Self.versionsMax else { throw .tooManyVersions }
             let next = try Self.version(&reader, isFirst: false)
-            let (number, isLast) = last.number.addingReportingOverflow(1)
-            guard !isLast, next.number == number, next.name == first.name,
+            let (number, overflow) = last.number.addingReportingOverflow(1)
+            guard !overflow, next.number == number, next.name == first.name,
                 next.link?.previous == Self.hash(last, in: mesh)
             else { throw .notASuccessor }
             let message = SigningContext.root.message(mesh: mesh, body: next.body)
@@ -153,8 +153,8 @@ package final class RootDocument: Sendable {
         self.versions = versions
         current = last
         meshID = mesh
-        let isOwn = last.link.map { $0.honours == honours.hash } ?? false
-        self.honours = isOwn ? honours : Honours([])
+        let matches = last.link.map { $0.allowlist == allowlist.hash } ?? false
+        self.allowlist = matches ? allowlist : Allowlist([])
     }
 
     /// All versions with their signatures, but without the allowlist.
@@ -165,51 +165,53 @@ package final class RootDocument: Sendable {
     }
 
     /// The document together with its allowlist, for links, files and the HTTP API.
-    package var carried: [UInt8] {
+    package var bundle: [UInt8] {
         var writer = WireWriter()
         writer.long(encoded)
-        writer.long(honours.encoded)
+        writer.long(allowlist.encoded)
         return writer.bytes
     }
 
-    package static let carriedBytesMax = 8 + chainBytesMax + Honours.countMax * 32
+    package static let bundleBytesMax = 8 + chainBytesMax + Allowlist.countMax * 32
 
     /// Decodes and verifies a `bundle`.
-    package convenience init(carried bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
+    package convenience init(bundle bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
         let (document, list): ([UInt8], [UInt8])
         do throws(WireError) {
             var reader = WireReader(bytes)
             document = try reader.long("root document", limit: Self.chainBytesMax)
-            list = try reader.long("list of retained signatures", limit: Honours.countMax * 32)
+            list = try reader.long("list of retained signatures", limit: Allowlist.countMax * 32)
             try reader.finish()
         } catch {
             throw .malformed("root document", error)
         }
-        try self.init(decoding: document, honours: try Honours(decoding: list), of: mesh)
-        guard isWhole else { throw .wrongHonours }
+        try self.init(decoding: document, allowlist: try Allowlist(decoding: list), of: mesh)
+        guard hasAllowlist else { throw .wrongAllowlist }
     }
 
     /// A prefix of the newest version's hash, by which peers compare their documents.
-    package var tag: [UInt8] { Array(Self.hash(current, in: meshID).array.prefix(8)) }
+    package var shortHash: [UInt8] { Array(Self.hash(current, in: meshID).array.prefix(8)) }
 
     /// Returns the document with this allowlist, or with an empty one if it does not match.
-    package func with(_ honours: Honours) throws(TrustError) -> RootDocument {
-        try RootDocument(decoding: encoded, honours: honours, of: meshID)
+    package func with(_ allowlist: Allowlist) throws(TrustError) -> RootDocument {
+        try RootDocument(decoding: encoded, allowlist: allowlist, of: meshID)
     }
 
     /// The allowlist's file name. It contains the hash, so that the old and the new list can
     /// coexist until the document's own file has been replaced.
-    package var honoursFile: String? {
-        current.link.map { "honours-" + Hex.encode($0.honours.array.prefix(8)) }
+    package var allowlistFile: String? {
+        current.link.map { "honours-" + Hex.encode($0.allowlist.array.prefix(8)) }
     }
 
     /// Whether `other` has its allowlist, and adds versions or the missing allowlist to this one.
-    package func isSucceeded(by other: RootDocument) -> Bool { other.isWhole && lacks(other) }
+    package func isSucceeded(by other: RootDocument) -> Bool {
+        other.hasAllowlist && isBehind(other)
+    }
 
     /// Like `isSucceeded(by:)`, but `other` need not have its allowlist.
-    package func lacks(_ other: RootDocument) -> Bool {
+    package func isBehind(_ other: RootDocument) -> Bool {
         other.meshID == meshID
-            && (other.version > version || (other.version == version && !isWhole))
+            && (other.version > version || (other.version == version && !hasAllowlist))
             && zip(versions, other.versions).allSatisfy { $0.body == $1.body }
     }
 }
@@ -226,20 +228,20 @@ extension RootDocument {
     }
 
     /// Whether a signature by a known key is still accepted.
-    package enum Standing: Hashable, Sendable {
+    package enum SignatureStatus: Hashable, Sendable {
         /// The key is current, or the signed document is on the allowlist.
-        case good
+        case trusted
         /// The key was retired, and the signed document is not on the allowlist.
         case retired
     }
 
     /// Whether a signature of `body` by `key` is accepted; nil if no version lists the key.
-    package func standing(
+    package func status(
         of key: Bytes32, as role: Role, of body: [UInt8], for context: SigningContext
-    ) -> Standing? {
-        if current.keys(of: role).contains(key) { return .good }
+    ) -> SignatureStatus? {
+        if current.keys(of: role).contains(key) { return .trusted }
         guard versions.contains(where: { $0.keys(of: role).contains(key) }) else { return nil }
-        return honours.contains(Honours.name(of: body, for: context)) ? .good : .retired
+        return allowlist.contains(Allowlist.entry(of: body, for: context)) ? .trusted : .retired
     }
 }
 
@@ -254,7 +256,7 @@ extension RootDocument.Version {
 
 extension RootDocument: Hashable {
     package static func == (lhs: RootDocument, rhs: RootDocument) -> Bool {
-        lhs.encoded == rhs.encoded && lhs.isWhole == rhs.isWhole
+        lhs.encoded == rhs.encoded && lhs.hasAllowlist == rhs.hasAllowlist
     }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(meshID) }

@@ -32,7 +32,7 @@ extension RootDocument {
             if let link {
                 writer.u8(RootDocument.linkTag)
                 writer.append(link.previous)
-                writer.append(link.honours)
+                writer.append(link.allowlist)
             }
             return writer.bytes
         }
@@ -152,7 +152,7 @@ extension RootDocument.Fields {
         if !isFirst {
             guard try reader.u8() == 1 else { throw .invalid("extension") }
             link = RootDocument.Link(
-                previous: try reader.bytes32(), honours: try reader.bytes32())
+                previous: try reader.bytes32(), allowlist: try reader.bytes32())
         }
         try reader.finish()
     }

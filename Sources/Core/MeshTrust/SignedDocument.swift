@@ -48,13 +48,13 @@ package struct SignedDocument: Hashable, Sendable {
     package func verify(
         _ name: String, _ context: SigningContext, by role: RootDocument.Role,
         root: RootDocument, unknown: TrustError
-    ) throws(TrustError) -> RootDocument.Standing {
-        let standing = root.standing(of: key, as: role, of: body, for: context)
-        guard let standing else { throw unknown }
+    ) throws(TrustError) -> RootDocument.SignatureStatus {
+        let status = root.status(of: key, as: role, of: body, for: context)
+        guard let status else { throw unknown }
         let verifying = VerifyingKey(key)
         guard verifying.isValid,
             verifying.verify(signature, of: body, for: context, in: root.meshID)
         else { throw .badSignature(name) }
-        return standing
+        return status
     }
 }

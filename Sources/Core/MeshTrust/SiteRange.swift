@@ -125,7 +125,7 @@ extension Ticket {
     package func serves(site: String) -> Bool { servedRange?.contains(site: site) ?? false }
 
     /// Whether this server escrows another's storage key: as its neighbour or as its centre.
-    package func keepsKeys(of other: Ticket) -> Bool {
+    package func escrowsKey(of other: Ticket) -> Bool {
         site == other.site || serves(site: other.site) || (isCentral && other.isCentral)
     }
 

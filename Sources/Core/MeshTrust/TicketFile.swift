@@ -98,7 +98,7 @@ package struct TicketFile: Sendable {
             throw .malformed("ticket", error)
         }
         root = try RootDocument(decoding: rootBytes)
-        guard root.standing(of: enrolKey, as: .enrol, of: ticketBody, for: .ticket) != nil else {
+        guard root.status(of: enrolKey, as: .enrol, of: ticketBody, for: .ticket) != nil else {
             throw .unknownEnrolKey
         }
         var known: [SecretDocument] = []

@@ -23,7 +23,7 @@ package enum TrustError: Error, Hashable {
     /// A version of the root document does not chain to the previous one.
     case notASuccessor
     /// The allowlist of retired keys' signatures does not match the hash in the root document.
-    case wrongHonours
+    case wrongAllowlist
     /// The root document exceeds `RootDocument.versionsMax`.
     case tooManyVersions
     /// A key has small order or is not canonical.
@@ -46,7 +46,7 @@ extension TrustError: CustomStringConvertible {
         case .notApproved: "the server needs an operator's approval (run: meshctl approve)"
         case .notASuccessor:
             "a version of the root document is not a valid successor of the previous one"
-        case .wrongHonours:
+        case .wrongAllowlist:
             "the list of retained signatures does not match the root document"
         case .tooManyVersions:
             "the root document has more than \(RootDocument.versionsMax) versions"

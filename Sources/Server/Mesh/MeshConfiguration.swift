@@ -19,7 +19,7 @@ public struct MeshConfiguration: Sendable {
     /// The TCP port of links.
     public var listenPort = 7374
     /// Whether messages to other sites are compressed.
-    public var packs = true
+    public var compressesMessages = true
     /// The proxy for outgoing links to addresses outside this host's own networks.
     public var proxy: HTTPProxy?
     /// Whether links to other sites minimise idle traffic, at the cost of slower failure detection.
@@ -33,7 +33,7 @@ public struct MeshConfiguration: Sendable {
     /// The names of the interfaces for beacons; nil for all that are up.
     public var interfaces: [String]?
     /// The networks, besides this host's own, in which addresses advertised by peers are dialled.
-    public var networks = IPNetwork.ofOwnNetworks
+    public var networks = IPNetwork.privateNetworks
     /// The IPv4 multicast group of beacons.
     public var beaconGroup = "239.255.73.74"
     /// The IPv6 multicast group of beacons.
@@ -62,7 +62,7 @@ public struct MeshConfiguration: Sendable {
     }
 
     /// Whether the data directory has never joined a mesh, or its server has left the mesh.
-    public var isOfNoMesh: Bool { !directory.isJoined || directory.hasLeft }
+    public var needsEnrolment: Bool { !directory.isJoined || directory.hasLeft }
 
     package var directory: DataDirectory { DataDirectory(dataDirectory, credentials: credentials) }
 }

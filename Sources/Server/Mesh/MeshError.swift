@@ -49,13 +49,13 @@ extension StoreError {
         case .idempotencyMismatch: .idempotencyMismatch
         case .wrongMerge: .wrongMerge
         case .notFields: .badFields
-        case .unnamed: .idempotencyKeyNeeded
+        case .missingIdempotencyKey: .idempotencyKeyNeeded
         case .amount: .badAmount
         case .counterFull: .counterFull
         case .floor, .fenced(.floor): .floor
         case .outcomeUnknown: .outcomeUnknown
         case .limit: .limit
-        case .objection: .schemaViolated
+        case .schemaViolation: .schemaViolated
         case .repairing: .damaged
         case .inBatch(_, let cause): cause.code
         case .busy: .busy

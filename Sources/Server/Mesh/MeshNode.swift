@@ -60,14 +60,14 @@ public final class MeshNode: Sendable {
         trust = TrustService(
             tokens: TokenRegistry(writer: store.writer, clock: parts.clock),
             pairings: PairingService(writer: store.writer, clock: parts.clock),
-            enrolments: EnrolmentDesk(store: store.reader, engine: engine, logger: parts.logger),
+            enrolments: EnrolmentService(store: store.reader, engine: engine, logger: parts.logger),
             revocations: RevocationRegistry(writer: store.writer),
             fleetChanges: FleetRegistry(writer: store.writer, surveyor: parts.surveyor),
             root: TrustRoot(identity: store.reader.identity, updater: parts.identity))
         backups = BackupService(
             storage: parts.storage, store: store.reader, configuration: configuration,
             logger: parts.logger)
-        content = ContentService(lane: parts.content)
+        content = ContentService(queue: parts.content)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
         erasures = ErasureService(
             writer: store.writer, surveyor: parts.surveyor, partitions: partitions)
@@ -88,10 +88,10 @@ public final class MeshNode: Sendable {
     }
 
     /// The key of this node's encrypted records, to pass on at a restart; nil without encryption.
-    public var key: UnlockedKey? { parts.store.reader.seal.map { UnlockedKey($0.key) } }
+    public var key: UnlockedKey? { parts.store.reader.cipher.map { UnlockedKey($0.key) } }
 
     /// Makes `run` return soon with `needsRestart` set, so that new settings can be applied.
-    public func beginAnew() {
+    public func requestRestart() {
         parts.lifecycle.requestRestart()
         parts.logger.log(.settingsRead, "Reloaded the settings; restarting")
     }
@@ -99,7 +99,7 @@ public final class MeshNode: Sendable {
     /// Whether the node is stopping, or has stopped, in order to restart, as after a key change.
     ///
     /// Its owner should then create a new node from the same directory.
-    public var wantsToBeginAnew: Bool { parts.lifecycle.wantsRestart }
+    public var needsRestart: Bool { parts.lifecycle.needsRestart }
 
     // MARK: For the HTTP API
 
@@ -116,7 +116,8 @@ public final class MeshNode: Sendable {
     package func count(_ event: NodeEvent) { parts.counters.count(event) }
 
     /// Creates a DNS-SD responder for this server's API.
-    package func makeServiceOffer() -> ServiceOffer {
-        ServiceOffer(own: certificate, interfaces: configuration.interfaces, clock: parts.clock)
+    package func makeAdvertiser() -> ServiceAdvertiser {
+        ServiceAdvertiser(
+            own: certificate, interfaces: configuration.interfaces, clock: parts.clock)
     }
 }

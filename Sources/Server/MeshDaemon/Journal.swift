@@ -35,7 +35,7 @@ struct Journal: Sendable {
             let name = key.uppercased().map { $0.isLetter || $0.isNumber ? $0 : "_" }
             text += "MESH_\(String(name))=\(value.visible)\n"
         }
-        return Datagram.send(text, to: Self.path, by: socket)
+        return UnixDatagram.send(text, to: Self.path, by: socket)
     }
 
     /// As in syslog(3).
@@ -52,7 +52,7 @@ struct Journal: Sendable {
 }
 
 /// Sends datagrams to Unix sockets, such as those of systemd.
-enum Datagram {
+enum UnixDatagram {
     /// Returns whether the text was sent. A leading `@` in the path selects an abstract socket.
     @discardableResult
     static func send(_ text: String, to path: String, by socket: Int32) -> Bool {

@@ -12,7 +12,7 @@ enum KeyHandover {
     private static let byteCount = 32
 
     /// Writes the key to a pipe that the new process inherits.
-    static func leave(_ key: UnlockedKey) {
+    static func store(_ key: UnlockedKey) {
         var ends: [CInt] = [-1, -1]
         guard pipe(&ends) == 0 else { return }
         let bytes = key.bytes

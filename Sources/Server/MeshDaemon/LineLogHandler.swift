@@ -10,13 +10,13 @@ import Synchronization
 /// The minimum log level, with overrides for individual subsystems.
 struct LogLevels: Sendable {
     var general: Logger.Level
-    var ofParts: [LogCode.Part: Logger.Level]
+    var bySubsystem: [LogCode.Subsystem: Logger.Level]
 
     /// The lowest configured level. Messages below it are not even formatted.
-    var least: Logger.Level { ofParts.values.reduce(general, min) }
+    var lowest: Logger.Level { bySubsystem.values.reduce(general, min) }
 
-    func lets(_ level: Logger.Level, of code: LogCode?) -> Bool {
-        level >= (code.flatMap { ofParts[$0.part] } ?? general)
+    func allows(_ level: Logger.Level, of code: LogCode?) -> Bool {
+        level >= (code.flatMap { bySubsystem[$0.subsystem] } ?? general)
     }
 }
 
@@ -29,7 +29,7 @@ struct LineLogHandler: LogHandler {
     let journal: Journal?
 
     init(_ levels: LogLevels, isJSON: Bool, journal: Journal?) {
-        logLevel = levels.least
+        logLevel = levels.lowest
         self.levels = levels
         self.isJSON = isJSON
         self.journal = journal
@@ -44,17 +44,17 @@ struct LineLogHandler: LogHandler {
         var fields = metadata.merging(event.metadata ?? [:]) { _, new in new }
             .mapValues { "\($0)" }
         // Messages from libraries have no code.
-        let name = fields.removeValue(forKey: LogCode.field) ?? "other"
-        guard levels.lets(event.level, of: LogCode(rawValue: name)) else { return }
-        guard let leftOut = LogRate.admit(name, event.level) else { return }
-        if leftOut > 0 { fields["left_out"] = "\(leftOut)" }
+        let name = fields.removeValue(forKey: LogCode.metadataKey) ?? "other"
+        guard levels.allows(event.level, of: LogCode(rawValue: name)) else { return }
+        guard let suppressed = LogRate.admit(name, event.level) else { return }
+        if suppressed > 0 { fields["left_out"] = "\(suppressed)" }
         let sorted = fields.sorted { $0.key < $1.key }
         let line = text(event, name, fields: sorted)
         LogTail.add(line)
         // `journalctl` shows only the message by default, so the fields are repeated in it.
-        let words = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
+        let message = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
         LogWriter.submit { [journal, level = event.level] in
-            if journal?.write(words, level, code: name, fields: sorted) != true {
+            if journal?.write(message, level, code: name, fields: sorted) != true {
                 StandardStream.errors.write((line + "\n").utf8)
             }
         }
@@ -85,7 +85,7 @@ enum LogRate {
     private struct Minute {
         var number: Int64
         var written = 0
-        var leftOut = 0
+        var suppressed = 0
     }
 
     private static let linesPerMinute = 30
@@ -105,12 +105,12 @@ enum LogRate {
                 (minute.number, minute.written) = (now, 0)
             }
             guard minute.written < linesPerMinute else {
-                minute.leftOut += 1
+                minute.suppressed += 1
                 return nil
             }
             minute.written += 1
-            defer { minute.leftOut = 0 }
-            return minute.leftOut
+            defer { minute.suppressed = 0 }
+            return minute.suppressed
         }
     }
 }

@@ -103,7 +103,7 @@ struct Meshd: ParsableCommand {
                 let layout: DevLayout? = example == .shop ? .shop : nodes.map(DevLayout.oneSite)
                 return try await DevMesh(source: source, settings: settings).run(layout)
             }
-            defer { needsJoin = settings.mesh.isOfNoMesh }
+            defer { needsJoin = settings.mesh.needsEnrolment }
             guard check else {
                 return try await ServerProcess(source: source, settings: settings).run()
             }
@@ -130,7 +130,7 @@ struct Meshd: ParsableCommand {
         // A reload executes /proc/self/exe, after which the kernel would name the process "exe".
         try? SystemFile("/proc/self/comm", for: .write).write(Array("meshd".utf8))
         Allocator.configure()
-        MemoryDumps.forbid()
+        MemoryDumps.disable()
         if ServerProcess.isReloadable { signal(SIGHUP, SIG_IGN) }
         // Make new files private to their owner.
         umask(0o077)

@@ -8,14 +8,14 @@ struct NodeService {
     let node: MeshNode
     let api: APIServer
     let readiness: Readiness
-    let endRequests: AsyncStream<Void>
+    let shutdownSignals: AsyncStream<Void>
 
     func run() async throws {
         let (api, node, readiness) = (api, node, readiness)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            tasks.addTask { try await api.run { await readiness.reach() } }
-            tasks.addTask { try await node.run { _ in await readiness.reach() } }
-            tasks.addTask { [endRequests] in for await _ in endRequests {} }
+            tasks.addTask { try await api.run { await readiness.markOpen() } }
+            tasks.addTask { try await node.run { _ in await readiness.markOpen() } }
+            tasks.addTask { [shutdownSignals] in for await _ in shutdownSignals {} }
             defer { tasks.cancelAll() }
             // Wait for every task, including the node, so that acknowledged writes are on disk.
             do { try await tasks.next() } catch is CancellationError {}
@@ -31,16 +31,16 @@ struct NodeService {
 
 /// Calls `announce` once all expected listeners are open.
 actor Readiness {
-    private var missing: Int
+    private var remaining: Int
     private let announce: @Sendable () -> Void
 
     init(expected: Int, announce: @escaping @Sendable () -> Void) {
-        missing = expected
+        remaining = expected
         self.announce = announce
     }
 
-    func reach() {
-        missing -= 1
-        if missing == 0 { announce() }
+    func markOpen() {
+        remaining -= 1
+        if remaining == 0 { announce() }
     }
 }

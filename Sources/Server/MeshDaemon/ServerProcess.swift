@@ -27,7 +27,7 @@ struct ServerProcess {
         raiseFileLimit()
         // Install a provisional handler. PID 1 of a container ignores signals that have none, and a
         // server may wait here for its encryption key for days.
-        EndRequests.exitImmediately()
+        ShutdownSignals.exitImmediately()
         if let ticket = settings.joinTicket {
             try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
         }
@@ -57,7 +57,7 @@ struct ServerProcess {
         ) {
             StandardStream.errors.write(
                 "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
-            Supervisor.tellWaiting("locked: waiting for the encryption key")
+            ServiceManager.notifyWaiting("locked: waiting for the encryption key")
         } whileLocked: { [api = settings.api] lock in
             await LockedAPIServer(lock: lock, configuration: api, logger: logger).run()
         }
@@ -69,17 +69,18 @@ struct ServerProcess {
         let readiness = Readiness(expected: 1 + api.endpoints) {
             ready()
             report("ready")
-            Supervisor.tellReady()
+            ServiceManager.notifyReady()
         }
         let service = NodeService(
-            node: node, api: api, readiness: readiness, endRequests: try EndRequests.listen())
-        let watch = Supervisor.watch {
+            node: node, api: api, readiness: readiness,
+            shutdownSignals: try ShutdownSignals.listen())
+        let watch = ServiceManager.watch {
             await node.control.pingEngine()
             return node.disk.stallDuration
         }
         let reloading =
             Self.isReloadable
-            ? Task { [source] in await Self.hearReloads(of: node, logger, source) } : nil
+            ? Task { [source] in await Self.handleReloads(of: node, logger, source) } : nil
         let checking: Task<Void, Never> = Task(executorPreference: node.disk.readers) {
             await files.run(reportingTo: node.clients)
         }
@@ -90,17 +91,17 @@ struct ServerProcess {
         }
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
-        if node.wantsToBeginAnew { try Self.beginAnew(with: node.key, keeping: inherited) }
+        if node.needsRestart { try Self.reexecute(with: node.key, keeping: inherited) }
     }
 
     /// Restarts the node on each SIGHUP, unless the new settings are invalid.
-    private static func hearReloads(
+    private static func handleReloads(
         of node: MeshNode, _ logger: Logger, _ source: SettingsSource
     ) async {
         for await _ in await UnixSignalsSequence(trapping: .sighup) {
             do {
                 try await ReloadCheck.run(source)
-                node.beginAnew()
+                node.requestRestart()
             } catch {
                 logger.log(
                     .settingsWrong,
@@ -112,22 +113,22 @@ struct ServerProcess {
 
     /// Re-executes the program under the same process ID, which drops all state that was validated
     /// with the old keys.
-    private static func beginAnew(
+    private static func reexecute(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
     ) throws {
         // From here on, SIGTERM or SIGINT ends this process or waits for the new one.
-        EndRequests.exitImmediately()
-        EndRequests.holdBack()
-        guard !EndRequests.hasCome else { return }
+        ShutdownSignals.exitImmediately()
+        ShutdownSignals.block()
+        guard !ShutdownSignals.wasReceived else { return }
         // An exec resets a handled signal to its fatal default, but leaves an ignored one ignored.
         if isReloadable { signal(SIGHUP, SIG_IGN) }
         do { try OpenSockets().closeOnExec(except: inherited.get()) } catch {
             report("warning: a connection may stay open across the restart: \(error)")
         }
-        if let key { KeyHandover.leave(key) }
+        if let key { KeyHandover.store(key) }
         LogWriter.flush()
-        let words = CommandLine.arguments.map { strdup($0) } + [nil]
-        execv("/proc/self/exe", words)
+        let argv = CommandLine.arguments.map { strdup($0) } + [nil]
+        execv("/proc/self/exe", argv)
         let reason: String = String(cString: strerror(errno))
         throw StoreError.unusable("cannot restart: \(reason)")
     }

@@ -5,7 +5,7 @@ import Glibc
 import Synchronization
 
 /// The service manager that started this process, if one did (sd_notify(3)).
-package enum Supervisor {
+package enum ServiceManager {
     /// Covers two attempts, ten seconds apart, to reach the server that escrows the key.
     private static let unlockGrace = Duration.seconds(15)
     /// The watchdog is fed during this many of its own periods of a stalled disk. A restart cures
@@ -16,19 +16,19 @@ package enum Supervisor {
         AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     private static let whileLocked = Mutex<Task<Void, Never>?>(nil)
 
-    static func tellReady() { tell("READY=1\nSTATUS=") }
+    static func notifyReady() { notify("READY=1\nSTATUS=") }
 
     /// Reports that the node waits for its key or its lease, which may take indefinitely.
     ///
     /// The start counts as complete after `unlockGrace`, so that a locked server blocks neither the
     /// boot nor a package upgrade. That arms the watchdog, which is fed until `watch` takes over.
-    package static func tellWaiting(_ status: String) {
-        tell("STATUS=\(status)")
+    package static func notifyWaiting(_ status: String) {
+        notify("STATUS=\(status)")
         whileLocked.withLock { task in
             guard task == nil else { return }
             task = Task {
                 do { try await Task.sleep(for: unlockGrace) } catch { return }
-                tell("READY=1")
+                notify("READY=1")
                 await feedWatchdog { .zero }
             }
         }
@@ -37,10 +37,10 @@ package enum Supervisor {
     /// Feeds the watchdog while the node responds and its disk has not hung for long.
     ///
     /// - Parameter probe: waits for the engine, and returns how long the disk has been stalled.
-    static func watch(_ ask: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
+    static func watch(_ probe: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
         whileLocked.withLock { $0.take()?.cancel() }
         guard watchdogPeriod != nil else { return nil }
-        return Task { await feedWatchdog(after: ask) }
+        return Task { await feedWatchdog(after: probe) }
     }
 
     private static var watchdogPeriod: Duration? {
@@ -49,16 +49,16 @@ package enum Supervisor {
         return .microseconds(limit)
     }
 
-    private static func feedWatchdog(after ask: @Sendable () async -> Duration) async {
+    private static func feedWatchdog(after probe: @Sendable () async -> Duration) async {
         guard let period = watchdogPeriod else { return }
         while !Task.isCancelled {
-            if await ask() < period * toleratedStallPeriods { tell("WATCHDOG=1") }
+            if await probe() < period * toleratedStallPeriods { notify("WATCHDOG=1") }
             try? await Task.sleep(for: period / 3)
         }
     }
 
-    private static func tell(_ message: String) {
+    private static func notify(_ message: String) {
         guard let path = ProcessInfo.processInfo.environment["NOTIFY_SOCKET"] else { return }
-        Datagram.send(message, to: path, by: notifier)
+        UnixDatagram.send(message, to: path, by: notifier)
     }
 }

@@ -9,13 +9,13 @@ import Synchronization
 ///
 /// One plain handler keeps the request until the server can act on it. A service group misses a
 /// signal that arrives before it has registered its own source.
-package enum EndRequests {
+package enum ShutdownSignals {
     private static let signals = [SIGTERM, SIGINT]
     private static let received = Atomic(false)
     /// The end of the pipe through which the handler wakes the waiting thread.
     private static let wakeUp = Atomic<Int32>(-1)
 
-    static var hasCome: Bool { received.load(ordering: .sequentiallyConsistent) }
+    static var wasReceived: Bool { received.load(ordering: .sequentiallyConsistent) }
 
     package static func exitImmediately() {
         for number in signals { signal(number) { _ in _exit(0) } }
@@ -27,7 +27,7 @@ package enum EndRequests {
         guard pipe(&ends) == 0 else { throw SystemError("cannot create a pipe") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         wakeUp.store(ends[1], ordering: .sequentiallyConsistent)
-        for number in signals { signal(number) { _ in EndRequests.handle() } }
+        for number in signals { signal(number) { _ in ShutdownSignals.handle() } }
         let (stream, continuation) = AsyncStream.makeStream(of: Void.self)
         try DetachedThread.start { [reader = ends[0]] in
             // After a reload, every other thread has the signals blocked.
@@ -40,7 +40,7 @@ package enum EndRequests {
     }
 
     /// Blocks the signals and SIGHUP in this thread, whose mask an exec keeps.
-    static func holdBack() { mask(SIG_BLOCK, signals + [SIGHUP]) }
+    static func block() { mask(SIG_BLOCK, signals + [SIGHUP]) }
 
     private static func handle() {
         guard !received.exchange(true, ordering: .sequentiallyConsistent) else { return }

@@ -58,8 +58,8 @@ package struct PostgresChoice: StoreChoice {
         let directory = mesh.directory
         guard directory.hasLeft, directory.remoteStore.has(.removeStore) else { return }
         // The removal is one transaction, which the next start repeats.
-        EndRequests.exitImmediately()
-        Supervisor.tellWaiting("removing the store of the departed server")
+        ShutdownSignals.exitImmediately()
+        ServiceManager.notifyWaiting("removing the store of the departed server")
         do {
             let count: Int = try StoreRemoval.run(settings, for: directory)
             logger.log(
@@ -78,16 +78,16 @@ package struct PostgresChoice: StoreChoice {
         switch obstacle {
         case .leaseHeld:
             logger.log(.standby, "Another process holds the lease; waiting as a standby")
-            Supervisor.tellWaiting("standby: another process holds the lease")
+            ServiceManager.notifyWaiting("standby: another process holds the lease")
         case .database(let reason):
             logger.log(.databaseUnavailable, "Waiting for the database: \(reason)")
-            Supervisor.tellWaiting("waiting for the database")
+            ServiceManager.notifyWaiting("waiting for the database")
         case .storeMissing(let reason):
             logger.log(
                 .storeMissing,
                 "Waiting because \(reason); restore the database or correct store.url, or create the file \(directory.remoteStore.file(of: .createStore)) to start with an empty store"
             )
-            Supervisor.tellWaiting("waiting: the store is missing from the database")
+            ServiceManager.notifyWaiting("waiting: the store is missing from the database")
         }
     }
 }

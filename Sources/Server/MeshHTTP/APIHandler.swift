@@ -49,7 +49,7 @@ final class APIHandler: RequestHandler {
     private func admit(_ request: Request) -> Admission {
         let mayCache: Bool =
             request.isReplayable && audience != .operators && !resources.isPartitioned
-        let stamp: AccessStamp? = mayCache ? gate.tokens.stamp : nil
+        let validity: AccessValidity? = mayCache ? gate.tokens.validity : nil
         var findings = Findings(observer: ClientObserver(monitor: clients))
         var admission: Admission
         do {
@@ -58,10 +58,10 @@ final class APIHandler: RequestHandler {
             admission = Admission(verdict, headers: findings.headers)
             // A warning about an unknown site ends when its first server joins. `AccessValidity`
             // does not notice that, so a response with a warning is not cached.
-            if let stamp, let client = findings.client, !findings.headers.has(.warning),
-                gate.isRepeatable(client, for: request)
+            if let validity, let client = findings.client, !findings.headers.has(.warning),
+                gate.isCacheable(client, for: request)
             {
-                admission.readmits = { self.readmits($0, as: client, under: stamp) }
+                admission.readmits = { self.readmits($0, as: client, under: validity) }
             }
         } catch {
             admission = Admission(.respond(Response(error: error)), headers: findings.headers)
@@ -74,8 +74,8 @@ final class APIHandler: RequestHandler {
 
     /// Whether a cached response may be replayed. If not, the request takes the ordinary path,
     /// which counts and explains any refusal.
-    private func readmits(_ peer: Peer, as client: Access, under stamp: AccessStamp) -> Bool {
-        guard peer.isKnown || client == .nobody, stamp.holds(for: client),
+    private func readmits(_ peer: Peer, as client: Access, under validity: AccessValidity) -> Bool {
+        guard peer.isAuthenticated || client == .anonymous, validity.isValid(for: client),
             !resources.isPartitioned, limits.rate.admits(peer, as: client)
         else { return false }
         meter.noteCacheHit()
@@ -93,11 +93,11 @@ final class APIHandler: RequestHandler {
             response.addWarning(warning)
         }
         // Only published content may run as a web page.
-        if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
+        if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.sandboxHeaders) }
     }
 
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {
-        meter.note(status, since: start)
+        meter.record(status, since: start)
     }
 
     private var servesContent: Bool {
@@ -114,7 +114,7 @@ final class APIHandler: RequestHandler {
         // A neighbour may have unlocked this server while someone was typing a code.
         if audience == .apps, request.path == UnlockPage.path {
             try gate.checkHost(request)
-            try countRequest(request, of: .nobody)
+            try countRequest(request, of: .anonymous)
             return .respond(UnlockPage.unlocked)
         }
         if let fields = try gate.preflight(request) {
@@ -125,13 +125,13 @@ final class APIHandler: RequestHandler {
         {
             if let response = try resources.contentPass.redeem(request) {
                 try gate.checkHost(request)
-                try countRequest(request, of: .nobody)
+                try countRequest(request, of: .anonymous)
                 return .respond(response)
             }
             findings.client = try viewer(of: request, for: &findings.observer)
             let answer = try ContentFileResource(content: content).get(request)
             if case .now(let response) = answer { return .respond(response) }
-            let memory = Claim(on: limits.bodies, for: Access.nobody.owner)
+            let memory = QuotaClaim(on: limits.bodies, for: Access.anonymous.owner)
             return .accept(
                 Acceptance(limit: .document, memory: memory, isUrgent: true) { _ in answer })
         }
@@ -139,20 +139,20 @@ final class APIHandler: RequestHandler {
             try gate.checkHost(request)
             return .respond(try ConsoleResource.get(request))
         }
-        if audience == .apps, RouteTable.isForAnybody(request) {
+        if audience == .apps, RouteTable.isPublic(request) {
             try gate.checkHost(request)
-            try countRequest(request, of: .nobody)
+            try countRequest(request, of: .anonymous)
             let match: RouteTable.Match = try RouteTable.match(request)
             try checkHeaders(of: request, to: match.route, warningIn: &findings.headers)
-            return accept(match, as: .nobody)
+            return accept(match, as: .anonymous)
         }
-        if audience == .content, RouteTable.isForAnybody(request),
+        if audience == .content, RouteTable.isPublic(request),
             ["/client.js", "/v1/servers"].contains(request.path),
             let api = SiteOrigins(configuration: configuration).api(for: request.authority)
         {
             // The URL of the module then tells a published page where the API is.
             try gate.checkHost(request)
-            try countRequest(request, of: .nobody)
+            try countRequest(request, of: .anonymous)
             return .respond(
                 Response(status: .temporaryRedirect, headers: [.location: api + request.path]))
         }
@@ -171,7 +171,7 @@ final class APIHandler: RequestHandler {
         {
             return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
         }
-        try access.demand(match.route.permission)
+        try access.require(match.route.permission)
         try checkHeaders(of: request, to: match.route, warningIn: &findings.headers)
         findings.client = access
         return accept(match, as: access)
@@ -194,20 +194,20 @@ final class APIHandler: RequestHandler {
             throw Problem.notFound("this port serves only \(paths)")
         }
         try countConnection(of: request)
-        return accept(try RouteTable.match(request), as: .nobody)
+        return accept(try RouteTable.match(request), as: .anonymous)
     }
 
     private func accept(_ match: RouteTable.Match, as access: Access) -> Admission.Verdict {
         let limit: BodyLimit = match.route.body.limit
-        let allowance: Allowance = limit.isStreamed ? limits.streamedBodies : limits.bodies
+        let quota: Quota = limit.isStreamed ? limits.streamedBodies : limits.bodies
         return .accept(
             Acceptance(
-                limit: limit, memory: Claim(on: allowance, for: access.owner),
+                limit: limit, memory: QuotaClaim(on: quota, for: access.owner),
                 isUrgent: match.route.isUrgent
             ) { [self] request in
-                let call = Call(request: request, names: match.names, access: access)
+                let call = Call(request: request, pathValues: match.pathValues, access: access)
                 let answer =
-                    try PartitionRouter(resources: resources).answer(call, to: match.route)
+                    try PartitionRouter(resources: resources).dispatch(call, to: match.route)
                     ?? disk.withoutBlocking { try match.route.handler.run(resources, call) }
                     ?? .blocking { try match.route.handler.run(self.resources, call) }
                 let audited =
@@ -229,7 +229,7 @@ final class APIHandler: RequestHandler {
                 observer.rejected = refusal.caller
                 if refusal.hasExpired { problem = .tokenExpired }
             }
-            try countRequest(request, of: .nobody)
+            try countRequest(request, of: .anonymous)
             throw problem
         }
     }
@@ -241,7 +241,8 @@ final class APIHandler: RequestHandler {
 
     /// Counts the connection as authenticated. The admin socket has no connection limit.
     private func countConnection(of request: Request) throws {
-        guard audience == .operators || request.peer.greet(among: limits.connections) else {
+        guard audience == .operators || request.peer.markAuthenticated(in: limits.connections)
+        else {
             throw Problem.overLimit
         }
     }
@@ -252,8 +253,8 @@ final class APIHandler: RequestHandler {
     private func viewer(of request: Request, for observer: inout ClientObserver) throws -> Access? {
         if configuration.contentOpen {
             try gate.checkHost(request)
-            try countRequest(request, of: .nobody)
-            return .nobody
+            try countRequest(request, of: .anonymous)
+            return .anonymous
         }
         if let issuer = try resources.contentPass.issuer(ofCookieIn: request) {
             try gate.checkHost(request)

@@ -12,29 +12,29 @@ struct APILimits: Sendable {
     private static let streamedBytes: Int = 16 << 20
     /// File descriptors reserved for 2,048 peer links, the database, content downloads and the
     /// admin socket. At most half of the process's limit is reserved.
-    static let descriptorsKept = 2560
+    static let reservedDescriptors = 2560
     static let connectionsMax = 6144
     /// One in this many connection slots is for unauthenticated clients.
-    static let strangersPart = 4
+    static let anonymousDivisor = 4
 
-    let connections: Connections
-    let bodies: Allowance
+    let connections: ConnectionLimiter
+    let bodies: Quota
     /// Streamed bodies last long, so they must not use up the quota of other writes.
-    let streamedBodies: Allowance
-    let feeds: Allowance
+    let streamedBodies: Quota
+    let feeds: Quota
     let rate: RequestRate
 
     /// - Parameter count: increments a metric whenever a limit is exceeded.
     init(requestsPerSecond: Int?, count: @escaping @Sendable (NodeEvent) -> Void) {
-        let strangers = Self.connectionCount / Self.strangersPart
-        connections = Connections(
-            known: Allowance(total: Self.connectionCount - strangers) {
+        let anonymous = Self.connectionCount / Self.anonymousDivisor
+        connections = ConnectionLimiter(
+            quota: Quota(total: Self.connectionCount - anonymous) {
                 count(.httpConnectionOverLimit)
             },
-            strangers: strangers, turnedAway: { count(.httpStrangerTurnedAway) })
-        bodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
-        streamedBodies = Allowance(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
-        feeds = Allowance(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
+            anonymousLimit: anonymous, onEviction: { count(.httpStrangerTurnedAway) })
+        bodies = Quota(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
+        streamedBodies = Quota(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
+        feeds = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
         rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
     }
 
@@ -43,7 +43,7 @@ struct APILimits: Sendable {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 16 }
         let descriptors = Int(clamping: limit.rlim_cur)
-        let kept = min(descriptorsKept, descriptors / 2)
-        return min(connectionsMax, max(16, (descriptors - kept) / 2))
+        let reserved = min(reservedDescriptors, descriptors / 2)
+        return min(connectionsMax, max(16, (descriptors - reserved) / 2))
     }
 }

@@ -117,7 +117,7 @@ public struct APIServer: Sendable {
         var configuration = configuration
         // A client that found the server by DNS-SD uses the advertised host name.
         if configuration.isAnnounced {
-            configuration.hosts.append(ServiceOffer.host(of: node.certificate))
+            configuration.hosts.append(ServiceAdvertiser.host(of: node.certificate))
         }
         self.configuration = configuration
         self.logger = logger
@@ -145,22 +145,22 @@ public struct APIServer: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(
-                siteDirectory: node.siteDirectory, offer: node.makeServiceOffer(),
+                siteDirectory: node.siteDirectory, advertiser: node.makeAdvertiser(),
                 mesh: node.configuration, configuration: configuration)
-            tasks.addTask(executorPreference: node.disk.readers) { await endpoints.tell() }
+            tasks.addTask(executorPreference: node.disk.readers) { await endpoints.advertise() }
             let urls: URLCheck = URLCheck(own: endpoints.own, site: node.siteDirectory, tls: tls)
             tasks.addTask(executorPreference: node.disk.readers) {
                 await urls.run(reportingTo: node.clients)
             }
             if let renewable {
-                tasks.addTask { await remind(of: renewable.tls) }
+                tasks.addTask { await warnOfExpiry(of: renewable.tls) }
                 tasks.addTask(executorPreference: node.disk.readers) {
                     await watcher.run(renewable)
                 }
             } else {
                 tasks.addTask(executorPreference: node.disk.readers) { await watcher.withdraw() }
             }
-            for (listen, face) in [
+            for (listen, audience) in [
                 (configuration.listen, APIHandler.Audience.apps),
                 (configuration.contentListen, .content),
                 (configuration.metricsListen, .monitors),
@@ -168,11 +168,12 @@ public struct APIServer: Sendable {
                 guard let address = listen.flatMap({ Address($0) }) else { continue }
                 let (host, port) = (address.bareHost, Int(address.port))
                 // Until the host has an IPv4 address, `localhost` resolves only to IPv6.
-                let known = host == "localhost" ? "127.0.0.1" : host
+                let bindHost = host == "localhost" ? "127.0.0.1" : host
                 tasks.addTask {
                     // The metrics port neither receives nor reveals secrets.
-                    let tls = face == .monitors ? nil : tls
-                    try await serve(.tcp(host: known, port: port), face, tls: tls, ready: ready)
+                    let tls = audience == .monitors ? nil : tls
+                    try await serve(
+                        .tcp(host: bindHost, port: port), audience, tls: tls, ready: ready)
                 }
             }
             // The first failure, such as a port in use, stops all listeners.
@@ -181,13 +182,13 @@ public struct APIServer: Sendable {
     }
 
     /// Logs a daily warning near the certificate's expiry, which would lock out all clients.
-    private func remind(of tls: ServerTLS) async {
+    private func warnOfExpiry(of tls: ServerTLS) async {
         while !Task.isCancelled {
-            let days = (tls.end - Int(Date().timeIntervalSince1970)) / 86_400
+            let days = (tls.expiry - Int(Date().timeIntervalSince1970)) / 86_400
             if days < Self.daysOfWarning {
-                let what =
+                let state =
                     days < 0 ? "has expired, so clients reject it" : "expires in \(days) days"
-                logger.log(.certificateEnds, "http.tls.certificate: the certificate \(what)")
+                logger.log(.certificateEnds, "http.tls.certificate: the certificate \(state)")
             }
             try? await Task.sleep(for: .seconds(86_400), tolerance: .seconds(600))
         }
@@ -213,8 +214,8 @@ public struct APIServer: Sendable {
     }
 
     /// Names the setting of a listener, for error messages.
-    private func setting(_ face: APIHandler.Audience) -> String {
-        switch face {
+    private func setting(_ audience: APIHandler.Audience) -> String {
+        switch audience {
         case .operators: "the admin socket \(configuration.adminSocket)"
         case .apps: "http.listen: \(configuration.listen ?? "-")"
         case .content: "content.listen: \(configuration.contentListen ?? "-")"
@@ -223,7 +224,7 @@ public struct APIServer: Sendable {
     }
 
     private func serve(
-        _ endpoint: Endpoint, _ face: APIHandler.Audience, tls: ServerTLS?,
+        _ endpoint: Endpoint, _ audience: APIHandler.Audience, tls: ServerTLS?,
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
@@ -233,27 +234,27 @@ public struct APIServer: Sendable {
             disk: node.disk, content: node.content, activity: node.activity,
             gate: Gatekeeper(
                 tokens: node.trust.tokens, siteDirectory: node.siteDirectory,
-                isAdminSocket: face == .operators, configuration: configuration),
-            audience: face, limits: limits, resources: resources, clients: node.clients)
-        if face == .operators {
-            let forwarding = Forwarding(resources: resources)
-            node.partitions.serve(Forwarding.topic) { try await forwarding.serve($0) }
+                isAdminSocket: audience == .operators, configuration: configuration),
+            audience: audience, limits: limits, resources: resources, clients: node.clients)
+        if audience == .operators {
+            let forwarder = ShardForwarder(resources: resources)
+            node.partitions.serve(ShardForwarder.topic) { try await forwarder.serve($0) }
         }
-        defer { if face == .operators { node.partitions.serve(Forwarding.topic, by: nil) } }
+        defer { if audience == .operators { node.partitions.serve(ShardForwarder.topic, by: nil) } }
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(
             name: "meshd", handler: handler, executor: node.disk.readers,
-            connections: face == .operators ? nil : limits.connections, encryption: encryption
-        ) { [node, timeouts, listener = setting(face)] timeout in
+            connections: audience == .operators ? nil : limits.connections, encryption: encryption
+        ) { [node, timeouts, listener = setting(audience)] timeout in
             node.count(.httpClientTimedOut)
             timeouts.record(timeout, listener: listener)
         }
         do {
             try await server.run(on: endpoint, ready: ready)
         } catch let error as IOError {
-            let why = String(cString: strerror(error.errnoCode))
-            throw APIError(reason: "\(setting(face)): \(why)")
+            let cause = String(cString: strerror(error.errnoCode))
+            throw APIError(reason: "\(setting(audience)): \(cause)")
         }
     }
 }

@@ -6,7 +6,7 @@ internal import MeshReplication
 
 extension Access {
     /// Checks the permission that a route requires. Membership and health need the grant `_mesh`.
-    func demand(_ permission: Route.Permission) throws {
+    func require(_ permission: Route.Permission) throws {
         switch permission {
         case .anybody, .authenticated: break
         case .reads(let namespace):
@@ -44,12 +44,12 @@ extension Problem {
     static let badIfMatch = Problem(.badIfMatch, "If-Match must be entity tags or *")
     static let badIfNoneMatch = Problem(.badIfNoneMatch, "If-None-Match must be entity tags or *")
 
-    static func forbidden(_ what: String) -> Problem {
-        Problem(.forbidden, what)
+    static func forbidden(_ detail: String) -> Problem {
+        Problem(.forbidden, detail)
     }
 
-    static func notFound(_ what: String) -> Problem {
-        Problem(.notFound, what)
+    static func notFound(_ detail: String) -> Problem {
+        Problem(.notFound, detail)
     }
 
     static let overLimit = Problem(

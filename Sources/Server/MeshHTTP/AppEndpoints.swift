@@ -6,34 +6,34 @@ internal import MeshCore
 /// Advertises the URLs at which clients on the site's network reach this server.
 struct AppEndpoints: Sendable {
     /// Clients get a wrong URL for this long after the address changes, or after a clone stops.
-    private static let pause: Duration = .seconds(5)
-    private static let roundsPerOffer: Int = 12
+    private static let interval: Duration = .seconds(5)
+    private static let roundsPerAnnouncement: Int = 12
 
     let siteDirectory: SiteDirectory
-    let offer: ServiceOffer
+    let advertiser: ServiceAdvertiser
     let mesh: MeshConfiguration
     let configuration: APIConfiguration
 
     /// Publishes the URLs to the site's servers and by DNS-SD, until the task is cancelled.
-    func tell() async {
+    func advertise() async {
         var round: Int = 0
         while !Task.isCancelled {
             // Without a free descriptor the host seems to have no address, so the last list stays.
             guard own.areKnown else {
-                try? await Task.sleep(for: Self.pause)
+                try? await Task.sleep(for: Self.interval)
                 continue
             }
             // The next round retries a failure, such as a full disk. Clients have other servers.
             try? await siteDirectory.publish(urls)
             if round == 0, configuration.isAnnounced, mesh.discovery, let port = own.listen?.port {
-                await offer.offer(
+                await advertiser.advertise(
                     port: port, at: own.hosts.compactMap { IPAddress($0) },
                     isEncrypted: configuration.tls != nil)
             }
-            round = (round + 1) % Self.roundsPerOffer
-            try? await Task.sleep(for: Self.pause, tolerance: .seconds(1))
+            round = (round + 1) % Self.roundsPerAnnouncement
+            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
         }
-        await offer.end()
+        await advertiser.stop()
     }
 
     var own: OwnAddresses {

@@ -26,8 +26,8 @@ struct Audit: Sendable {
     }
 
     /// Wraps a handler's result, so that it is logged if it succeeds.
-    func observing(_ answer: Answer) -> Answer {
-        switch answer {
+    func observing(_ result: HandlerResult) -> HandlerResult {
+        switch result {
         case .now(let response): .now(log(response))
         case .blocking(let next): .blocking { observing(try next()) }
         case .later(let make): .later { log(try await make()) }

@@ -11,7 +11,7 @@ internal import MeshTrust
 /// An admitted request, with the variable parts of its path.
 struct Call: Sendable {
     let request: Request
-    let names: [String]
+    let pathValues: [String]
     let access: Access
     /// The hash range of sites to serve, if the request is one shard's part of a `FleetFeed`.
     var share: SiteRange?
@@ -19,9 +19,9 @@ struct Call: Sendable {
     var omission: Omission?
 
     /// The first variable of the route's template.
-    var name: String { names.first ?? "" }
+    var name: String { pathValues.first ?? "" }
     /// The last variable; `{rest*}` is still percent-encoded.
-    var last: String { names.last ?? "" }
+    var last: String { pathValues.last ?? "" }
 
     var site: String? { request.parameter("site") }
 
@@ -58,7 +58,7 @@ struct Call: Sendable {
     }
 
     /// Whether the `Accept` header names a media type.
-    func accepts(_ type: String) -> Bool { Accept.names(type, in: request.headers[.accept]) }
+    func accepts(_ type: String) -> Bool { Accept.lists(type, in: request.headers[.accept]) }
 
     /// Whether the client has asked for a short response (RFC 7240, §4.2).
     var prefersMinimal: Bool {

@@ -3,11 +3,11 @@
 internal import Mesh
 
 /// Caches what `Gatekeeper` has verified on a connection, to speed up its next request.
-final class ConnectionNote: Sendable {
+final class ConnectionAuth: Sendable {
     struct Credential {
         let secret: [UInt8]
         let access: Access
-        let stamp: AccessStamp
+        let validity: AccessValidity
     }
 
     /// A name or an address of this server.
@@ -26,7 +26,9 @@ final class ConnectionNote: Sendable {
         let difference: UInt8 = secret.withUTF8 { bytes in
             zip(bytes, credential.secret).reduce(0) { $0 | ($1.0 ^ $1.1) }
         }
-        guard difference == 0, credential.stamp.holds(for: credential.access) else { return nil }
+        guard difference == 0, credential.validity.isValid(for: credential.access) else {
+            return nil
+        }
         return credential.access
     }
 }

@@ -10,19 +10,21 @@ internal import MeshHTTPServer
 struct DiskGate: Sendable {
     let disk: DiskAccess
 
-    func guarding(_ answer: Answer, to route: Route) throws -> Answer {
-        switch answer {
-        case .now, .callback: return answer
+    func guarding(_ result: HandlerResult, to route: Route) throws -> HandlerResult {
+        switch result {
+        case .now, .callback: return result
         case .blocking, .later: break
         }
         // The probes run outside the reader threads, and report a failed disk themselves.
-        if route.isUrgent { return answer }
+        if route.isUrgent { return result }
         if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
         let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data
-        return .callback { reply in run(answer, as: kind, reply: reply) }
+        return .callback { reply in run(result, as: kind, reply: reply) }
     }
 
-    private func run(_ answer: Answer, as kind: DiskWaiters.Kind, reply: @escaping Answer.Reply) {
+    private func run(
+        _ result: HandlerResult, as kind: DiskWaiters.Kind, reply: @escaping HandlerResult.Reply
+    ) {
         let waiters: DiskWaiters = disk.waiters
         let entered: DiskWaiters.Ticket? = waiters.enter(kind) { error in reply { throw error } }
         guard let ticket = entered else { return }
@@ -32,7 +34,7 @@ struct DiskGate: Sendable {
                 return
             }
             do {
-                let response: Response = try await answer.response()
+                let response: Response = try await result.response()
                 if waiters.leave(ticket) { reply { response } }
             } catch {
                 let reported: any Error = explained(error)

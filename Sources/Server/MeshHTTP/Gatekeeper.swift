@@ -34,25 +34,27 @@ struct Gatekeeper: Sendable {
     ///
     /// The site's origins, and whether an invalid cookie stays invalid, can change without a
     /// commit.
-    func isRepeatable(_ access: Access, for request: Request) -> Bool {
+    func isCacheable(_ access: Access, for request: Request) -> Bool {
         if case .local = access, Self.secret(of: request) != nil { return false }
         return request.headers[.origin].map { configuration.origins.contains($0) } ?? true
     }
 
     /// The request's authority must have been checked.
     private func identify(_ secret: String, in request: Request) throws -> Access? {
-        if let known = (request.peer.note as? ConnectionNote)?.access(for: secret) { return known }
-        let stamp: AccessStamp? = tokens.stamp
+        if let known = (request.peer.handlerState as? ConnectionAuth)?.access(for: secret) {
+            return known
+        }
+        let validity: AccessValidity? = tokens.validity
         guard let token = try lookUp(secret) else { return nil }
         // Published pages can read this origin's storage if `content.listen` was removed.
         if configuration.contentListen == nil, Access.token(token).session?.isPersistent == true {
             throw Problem(.unauthorised, "this session works only at servers with content.listen")
         }
-        request.peer.note = ConnectionNote(
+        request.peer.handlerState = ConnectionAuth(
             authority: request.authority,
-            credential: stamp.map {
-                ConnectionNote.Credential(
-                    secret: Array(secret.utf8), access: .token(token), stamp: $0)
+            credential: validity.map {
+                ConnectionAuth.Credential(
+                    secret: Array(secret.utf8), access: .token(token), validity: $0)
             })
         return .token(token)
     }
@@ -81,15 +83,15 @@ struct Gatekeeper: Sendable {
 
     /// Whether a proxy forwarded the request. It then needs a token even on loopback.
     static func isForwarded(_ request: Request) -> Bool {
-        FieldName.ofProxies.contains { request.headers.has($0) }
+        FieldName.proxyHeaders.contains { request.headers.has($0) }
     }
 
     /// Refuses an unknown `Host` (DNS rebinding) and an `Origin` that is not allowed (CSRF).
     func checkHost(_ request: Request) throws {
         let authority = request.authority
-        if (request.peer.note as? ConnectionNote)?.authority != authority {
+        if (request.peer.handlerState as? ConnectionAuth)?.authority != authority {
             try Self.check(authority, isAmong: configuration.hosts)
-            request.peer.note = ConnectionNote(authority: authority)
+            request.peer.handlerState = ConnectionAuth(authority: authority)
         }
         guard let origin = request.headers[.origin], try allowedOrigin(request) == nil else {
             return
@@ -135,7 +137,7 @@ struct Gatekeeper: Sendable {
         let isExplicit = request.headers.has(.authorization) || request.method == .OPTIONS
         let isContent: Bool =
             request.path.hasPrefix("/content/") && [.GET, .HEAD].contains(request.method)
-        let isOpen = RouteTable.isForAnybody(request) || (isContent && configuration.contentOpen)
+        let isOpen = RouteTable.isPublic(request) || (isContent && configuration.contentOpen)
         guard isExplicit || isOpen else { return nil }
         let isOfSite: Bool = SiteOrigins(configuration: configuration).contains(
             origin, urls: try siteDirectory.urls(), authority: request.authority)
@@ -177,7 +179,7 @@ struct Gatekeeper: Sendable {
 
     /// These headers keep a response from running as a page of this origin or being embedded in
     /// another. Clients can store any value, including `text/html`.
-    static let answerFields: Fields = [
+    static let sandboxHeaders: Fields = [
         .contentSecurityPolicy: "default-src 'none'; frame-ancestors 'none'; sandbox",
         .crossOriginResourcePolicy: "same-origin",
         .xContentTypeOptions: "nosniff",

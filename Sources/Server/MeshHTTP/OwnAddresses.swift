@@ -33,7 +33,7 @@ struct OwnAddresses: Sendable {
 
     /// Whether other hosts can use an address, which rules out loopback and link-local IPv6.
     static func isReachable(_ address: String) -> Bool {
-        !Connections.isLoopback(address) && address != "localhost"
+        !ConnectionLimiter.isLoopback(address) && address != "localhost"
             && !address.lowercased().hasPrefix("fe80:")
     }
 

@@ -42,7 +42,8 @@ struct PairingAddresses: Sendable {
             let authority = url.split(separator: "/").dropFirst().first.map({ String($0) })
         else { throw Problem(.badHost, "expected https://HOST:PORT, not '\(url)'") }
         let host: String = Gatekeeper.host(of: authority)
-        guard !Connections.isLoopback(host), !["localhost", "0.0.0.0", "::"].contains(host) else {
+        guard !ConnectionLimiter.isLoopback(host), !["localhost", "0.0.0.0", "::"].contains(host)
+        else {
             throw Problem(.badHost, "\(url) works only on the server's own host")
         }
         try Gatekeeper.check(authority, isAmong: names)

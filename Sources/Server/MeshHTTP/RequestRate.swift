@@ -18,14 +18,14 @@ struct RequestRate: Sendable {
 
     private let limiter: RateLimiter<Client>?
     private let exemptsLoopback: Bool
-    private let refused: @Sendable () -> Void
+    private let onRefusal: @Sendable () -> Void
 
     /// - Parameter setting: see `APIConfiguration.requestsPerSecond`.
-    init(setting: Int?, refused: @escaping @Sendable () -> Void) {
+    init(setting: Int?, onRefusal: @escaping @Sendable () -> Void) {
         let perSecond = setting ?? Self.defaultPerSecond
         limiter = perSecond > 0 ? RateLimiter(perSecond: perSecond) : nil
         exemptsLoopback = setting == nil
-        self.refused = refused
+        self.onRefusal = onRefusal
     }
 
     /// Counts a request, or returns false if the client has exceeded its rate.
@@ -38,7 +38,7 @@ struct RequestRate: Sendable {
     func count(_ request: Request, of access: Access) throws {
         guard let limiter, request.path != "/livez", request.path != "/readyz" else { return }
         if admits(request.peer, as: access) { return }
-        refused()
+        onRefusal()
         throw Problem(
             .rateLimited,
             "this client exceeded \(limiter.perSecond) requests per second (http.rate); try again")

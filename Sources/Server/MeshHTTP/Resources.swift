@@ -27,7 +27,7 @@ final class Resources: Sendable {
     let reports: ResponseCache
     /// Set while a polled report is built.
     private let sharedFleet: FleetService?
-    let feeds: Allowance
+    let feeds: Quota
     let meter: RequestMeter
     private let passes: ContentPasses
     let partitions: PartitionService
@@ -35,7 +35,7 @@ final class Resources: Sendable {
     private let isPartition: Bool
 
     init(
-        node: MeshNode, configuration: APIConfiguration, feeds: Allowance, meter: RequestMeter,
+        node: MeshNode, configuration: APIConfiguration, feeds: Quota, meter: RequestMeter,
         passes: ContentPasses,
         reports: ResponseCache? = nil, sharedFleet: FleetService? = nil
     ) {
@@ -62,7 +62,7 @@ final class Resources: Sendable {
     }
 
     /// Whether a request may have to go to another shard of the centre.
-    var isPartitioned: Bool { isPartition || partitions.isDivided }
+    var isPartitioned: Bool { isPartition || partitions.isSharded }
     var isLegacy: Bool { configuration.isLegacy }
     var sites: KnownSites { node.knownSites }
     var ticket: Ticket { node.certificate.ticket }

@@ -19,7 +19,7 @@ final class ResponseCache: Sendable {
         schema: .integer(in: 0...secondsMax))
 
     /// A round is reused for this multiple of its build time, if `max_age` allows.
-    private static let dutyCycle = 200
+    private static let reuseFactor = 200
     private static let entriesMax = 16
 
     private struct Entry {
@@ -27,7 +27,7 @@ final class ResponseCache: Sendable {
         /// Nil while the response is being built.
         var cost: Duration?
         let response: Task<Response, any Error>
-        let codedBodies = CodedBodies()
+        let codedBodies = CompressedBodies()
     }
 
     private struct Round {
@@ -38,7 +38,7 @@ final class ResponseCache: Sendable {
         func isUsable(within limit: Duration) -> Bool {
             let costs = entries.values.compactMap(\.cost)
             let justified =
-                costs.count < entries.count ? limit : costs.reduce(.zero, +) * dutyCycle
+                costs.count < entries.count ? limit : costs.reduce(.zero, +) * reuseFactor
             return .now - began < min(limit, justified)
         }
     }
@@ -93,7 +93,7 @@ final class ResponseCache: Sendable {
             round?.entries[key]?.cost = stored.cost ?? .now - stored.began
         }
         var response = try result.get()
-        response.codedBodies = entry.codedBodies
+        response.compressedBodies = entry.codedBodies
         response.headers[FieldName("Age")] = "\((ContinuousClock.now - began).components.seconds)"
         return response
     }

@@ -57,7 +57,7 @@ extension Response {
         bytes.writeBytes(try MeshJSON.encode(value))
         if rest.first != UInt8(ascii: "}") { bytes.writeString(",") }
         bytes.writeBytes(rest)
-        (body, codedBodies) = (.bytes(bytes), nil)
+        (body, compressedBodies) = (.bytes(bytes), nil)
     }
 
     /// Prepends a warning to the header `Mesh-Warning`.

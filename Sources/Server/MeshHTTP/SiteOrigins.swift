@@ -62,7 +62,7 @@ struct SiteOrigins {
     }
 
     private static func isLoopback(_ host: String) -> Bool {
-        host == "localhost" || Connections.isLoopback(host)
+        host == "localhost" || ConnectionLimiter.isLoopback(host)
     }
 
     private func origin(of listener: Address, for authority: String) -> String {

@@ -47,7 +47,7 @@ struct URLCheck: Sendable {
             return (own.url(of: listen.bareHost), "loopback")
         }
         if let shared: String = own.shared, tls != nil {
-            guard (configuration.hosts + [shared]).contains(where: isCertified) else {
+            guard (configuration.hosts + [shared]).contains(where: certificateCovers) else {
                 return (own.url(of: shared), "certificate")
             }
             if configuration.urls.isEmpty { return nil }
@@ -62,7 +62,8 @@ struct URLCheck: Sendable {
             }
         }
         // The clients of a lone server may know it by name, and need no address to fail over to.
-        if configuration.urls.isEmpty, tls != nil, configuration.hosts.contains(where: isCertified),
+        if configuration.urls.isEmpty, tls != nil,
+            configuration.hosts.contains(where: certificateCovers),
             try await site.servers().servers.count == 1
         {
             return nil
@@ -78,7 +79,8 @@ struct URLCheck: Sendable {
         let isOwn: Bool = try System.enumerateDevices().contains { $0.address?.ipAddress == ip }
         // In a container, a loopback URL names a port of the machine outside.
         let isForwarded: Bool =
-            (Connections.isLoopback(ip) && !own.hosts.isEmpty) || configuration.hosts.contains(ip)
+            (ConnectionLimiter.isLoopback(ip) && !own.hosts.isEmpty)
+            || configuration.hosts.contains(ip)
         if isOwn, !isForwarded,
             try await !accepts(SocketAddress(ipAddress: ip, port: Int(address.port)))
         {
@@ -88,7 +90,7 @@ struct URLCheck: Sendable {
         // A proxy on this host may have the same port on another address.
         if isOwn, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
         if isSecure != (tls != nil) { return "scheme" }
-        if isSecure, !isCertified(host) { return "certificate" }
+        if isSecure, !certificateCovers(host) { return "certificate" }
         do { try Gatekeeper.check("\(address)", isAmong: configuration.hosts) } catch {
             return "host_refused"
         }
@@ -109,7 +111,7 @@ struct URLCheck: Sendable {
         }
     }
 
-    private func isCertified(_ host: String) -> Bool {
+    private func certificateCovers(_ host: String) -> Bool {
         tls.map { X509Certificate.covers(host, der: $0.certificates.installed) } ?? false
     }
 

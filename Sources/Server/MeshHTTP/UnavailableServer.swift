@@ -22,7 +22,7 @@ package struct UnavailableServer: Sendable {
         func response(for error: any Error) -> Response { Response(error: error) }
 
         func decorate(_ response: inout Response, for request: Request) {
-            response.headers.add(Gatekeeper.answerFields)
+            response.headers.add(Gatekeeper.sandboxHeaders)
         }
 
         func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}

@@ -91,7 +91,7 @@ final class CatchUpMonitor: Sendable {
         guard isDue || scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty || hasUnsavedState,
             !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
-        let peers = SyncedPeers(engine.peers, exchanges: engine.allExchanges, site: store.site)
+        let peers = SyncedPeers(engine.peers, exchanges: engine.syncStates, site: store.site)
         return { [self] in
             defer { isPassPending.store(false, ordering: .relaxed) }
             do { try advance(with: peers) } catch {
@@ -175,8 +175,8 @@ package struct SyncedPeers: Sendable {
     package let areEnough: Bool
     let includeCentre: Bool
 
-    package init(_ peers: [PeerStatus], exchanges: [NodeID: Exchange], site: String) {
-        let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.inStep != nil }
+    package init(_ peers: [PeerStatus], exchanges: [NodeID: PeerSyncState], site: String) {
+        let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.lastInSync != nil }
             .map(\.certificate.ticket)
         areEnough =
             !synced.isEmpty && synced.count == peers.count || synced.contains { $0.site == site }

@@ -75,9 +75,9 @@ package struct EngineDriver {
         case .beacon(let counter): host.sendBeacon(counter: counter)
         case .ingest(let link, let ticket): requests.ingest(ticket, from: link)
         case .store(let request): requests.add(request)
-        case .transfer(let link, let wish):
+        case .transfer(let link, let request):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
-                writer.transfer(wish) { scheduler.post(.transferred(link)) }
+                writer.transfer(request) { scheduler.post(.transferred(link)) }
             }
         case .storeFence(let link, let number, let fence):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
@@ -101,12 +101,12 @@ package struct EngineDriver {
             writer.correctClock(by: offset.nanoseconds / 1_000_000)
         case .setWriteTimer(let delay):
             _ = scheduler.post(.writeTimerFired, after: delay, repeating: nil)
-        case .acknowledged(let number, let reached): writes.acknowledged(number, reached)
+        case .acknowledged(let number, let status): writes.acknowledged(number, status)
         case .rightsSought(let number, let holder):
             writes.rightsSearchEnded(number, hasRights: holder != nil)
         case .adopt(let bytes): host.save(.secret(bytes))
         case .enrol(let bytes): host.save(.approval(bytes))
-        case .keeper(let address): if let address { host.save(.escrowAddress(address)) }
+        case .saveKeyHolder(let address): if let address { host.save(.escrowAddress(address)) }
         case .fleetApplied(let receipt, let seeds): host.save(.fleet(receipt, seeds))
         case .handedOver(let decision): host.report(.handOverDecided(decision))
         case .note(let notice, let link): host.report(.notice(notice, link))

@@ -44,7 +44,7 @@ package struct ErasureJob: Sendable {
     private static let quietRuns: Int = 10
 
     /// The host sets this while its files may hold what an earlier lease holder has erased.
-    package var holdsReceipts: Bool = false
+    package var withholdsReceipts: Bool = false
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -110,7 +110,8 @@ package struct ErasureJob: Sendable {
     /// A receipt covers the standbys' files too, so it is withheld until they have erased.
     private mutating func finish(_ goal: Goal) throws {
         running = nil
-        let mayPublish: Bool = try !holdsReceipts && (store.leased?.haveStandbysErased() ?? true)
+        let mayPublish: Bool =
+            try !withholdsReceipts && (store.leased?.haveStandbysErased() ?? true)
         if mayPublish {
             for (scope, receipt) in try dueReceipts(goal.outcome) {
                 try receipts.publish(receipt, for: scope, using: writer)
@@ -118,7 +119,7 @@ package struct ErasureJob: Sendable {
         } else if try withheld != nil || !dueReceipts(goal.outcome).isEmpty {
             let runs: Int = (withheld?.runs ?? 0) + 1
             withheld = (goal, runs)
-            guard runs == Self.quietRuns, !holdsReceipts else { return }
+            guard runs == Self.quietRuns, !withholdsReceipts else { return }
             throw StoreError.unusable(
                 "the rows are deleted, but a standby is stopped or has not yet erased its query index; if it is gone for good, wipe its disk and lower store.standbys"
             )

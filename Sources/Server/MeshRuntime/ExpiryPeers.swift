@@ -11,7 +11,7 @@ extension ExpiryDuty {
     /// Decides when this server may delete expired keys, from which other servers are alive and how
     /// recently it was in sync with them.
     package init(
-        of store: StoreReader, members: [NodeID: Member], exchanges: [NodeID: Exchange],
+        of store: StoreReader, members: [NodeID: Member], exchanges: [NodeID: PeerSyncState],
         uptime: Duration,
         now: Instant
     ) {
@@ -19,7 +19,7 @@ extension ExpiryDuty {
         var peers: [String: [Peer]] = [:]
         for (node, member) in members
         where node != own && member.state != .left && member.state != .revoked {
-            let age: Duration? = exchanges[node]?.inStep.map { now.since($0) }
+            let age: Duration? = exchanges[node]?.lastInSync.map { now.since($0) }
             peers[member.site, default: []].append(
                 Peer(node, isAlive: member.state == .alive, syncAge: age))
         }

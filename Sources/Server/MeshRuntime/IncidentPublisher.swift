@@ -102,9 +102,9 @@ final class IncidentPublisher: Sendable {
         report.reporters = [store.author.node]
         // A fork's proof reaches the author's site, which reports it. Discarded records may be
         // known only here, so they are reported at this site if necessary.
-        guard log.holds(home) || found.kind == .discarded,
+        guard log.isWritable(home) || found.kind == .discarded,
             let request = try log.request(
-                changing: found, at: log.holds(home) ? home : store.site, report.updating)
+                changing: found, at: log.isWritable(home) ? home : store.site, report.updating)
         else { return forget(found) }
         writer.write(request) { [self] result in
             switch result {

@@ -64,7 +64,7 @@ package final class NodeRuntime: Sendable {
     /// - Throws: if the revocations cannot be loaded. The node must not run without them.
     package func start(observers host: StoreObservers) throws(StartupError) {
         var observers: StoreObservers = host
-        observers.answering = { [scheduler] in scheduler.batchingPosts($0) }
+        observers.completing = { [scheduler] in scheduler.batchingPosts($0) }
         observers.committed = { [scheduler] commits in
             scheduler.post(.committed(commits))
             host.committed(commits)
@@ -79,9 +79,9 @@ package final class NodeRuntime: Sendable {
             host.fleetChanged(state)
         }
         // Until it is fetched again, a corrupt record may have only one copy left.
-        observers.damaged = { [scheduler] in
+        observers.corruptionFound = { [scheduler] in
             scheduler.post(.syncNow)
-            host.damaged()
+            host.corruptionFound()
         }
         store.observe(observers)
         for input in try Startup(writer: store.writer).run() { scheduler.post(input) }
@@ -124,7 +124,7 @@ package final class NodeRuntime: Sendable {
     /// - Returns: false if the node is stopping.
     @discardableResult
     package func tick(wall: UInt64) -> Bool {
-        store.beat(at: wall)
+        store.heartbeat(at: wall)
         syncIfDiskRecovered()
         if let pass = republisher.nextPass(now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, pass)

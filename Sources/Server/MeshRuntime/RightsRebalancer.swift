@@ -82,7 +82,8 @@ final class RightsRebalancer: Sendable {
         let counters = try store.policies.all().filter { $0.policy.merge == .counter }
         let namespaces: Set<String> = Set(counters.map(\.namespace))
         let stored: [Scope] =
-            namespaces.isEmpty ? [] : try store.consult { try $0.scopes(ofSites: Set(due.keys)) }
+            namespaces.isEmpty
+            ? [] : try store.readDigests { try $0.scopes(ofSites: Set(due.keys)) }
         let scopes: Set<Scope> = Set(stored).filter { scope in
             guard case .site(let site) = scope.audience else { return false }
             return due[site] != nil && namespaces.contains(scope.namespace)

@@ -46,7 +46,7 @@ final class ShareMover: Sendable {
             !$0.isWithOwner && ($0.holder == own || $0.giver == own)
         }
         if isInvolved { return true }
-        let name: UInt64 = CounterCell.Transfer.name(of: own)
+        let name: UInt64 = CounterCell.Transfer.shortID(of: own)
         let found = try store.rights.countCounters(by: [name: name], examining: Self.examinedMax)
         return !found.counts.isEmpty || !found.isComplete
     }

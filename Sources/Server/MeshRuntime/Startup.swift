@@ -35,13 +35,13 @@ struct Startup {
         }
         inputs.append(.fleet(store.fleet.state))
         if let logs = store.attempt("load the delivery to the centre", storedDelivery) {
-            inputs.append(.recalledDelivery(logs))
+            inputs.append(.restoredDelivery(logs))
         }
-        if let seal = store.seal { inputs.append(.sealed(under: seal)) }
+        if let cipher = store.cipher { inputs.append(.encrypted(under: cipher)) }
         if let authors = store.attempt(
             "load the losing commits of forks", store.logs.nodesWithLosers)
         {
-            inputs.append(.keepsLosers(of: authors))
+            inputs.append(.hasLosingCommits(of: authors))
         }
         return inputs + suspendRights()
     }
@@ -89,7 +89,7 @@ extension KnownNode {
     /// seen first comes first, because the engine links with that one.
     package static func all(in store: StoreReader) throws -> [KnownNode] {
         let addresses = store.attempt("load the peers' addresses", store.peers.addresses) ?? [:]
-        let farewells = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
+        let departures = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
         let reports = store.attempt("load the peers' reports", store.peers.reports) ?? [:]
         let firstUses =
             store.attempt("load the uses of tickets", store.peers.firstTicketUsers) ?? [:]
@@ -107,7 +107,7 @@ extension KnownNode {
         return latest.map { certificate in
             let node: NodeID = certificate.node
             return KnownNode(
-                certificate, address: addresses[node], farewell: farewells[node],
+                certificate, address: addresses[node], departure: departures[node],
                 report: reports[node], earlier: (history[node] ?? []).filter { $0 != certificate })
         }
     }

@@ -22,7 +22,7 @@ package struct StoreRequestHandler {
     package func respond(to request: StoreRequest) -> Input? {
         switch request {
         case .compare(let link, var session, let turn):
-            let result: ComparisonResult = compare(&session, turn)
+            let result: SyncTurnResult = compare(&session, turn)
             return .compared(link, session, result)
         case .readStream(let link, let stream):
             let chunk = store.attempt("read commits for a peer") { try store.streams.next(stream) }
@@ -35,22 +35,23 @@ package struct StoreRequestHandler {
             return .revocationVerified(link, isValid: revoke(bytes))
         case .escrowKey(let link, let node, let key):
             let name: Digest? = store.attempt("save a peer's escrowed key") {
-                try store.deposits.keep(key, of: node)
-                return StorageSeal.name(of: key)
+                try store.escrowedKeys.save(key, of: node)
+                return StorageCipher.keyID(of: key)
             }
             return .keyEscrowed(link, name)
         case .findEscrowedKey(let link, let node, let name):
             let key = store.attempt("read a peer's escrowed key") {
-                try store.deposits.key(name, of: node)
+                try store.escrowedKeys.key(name, of: node)
             }
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
             let run = store.attempt("read a log's position") {
-                try sequence == 0 ? store.logs.end(of: log) : store.logs.held(sequence, of: log)
+                try sequence == 0
+                    ? store.logs.end(of: log) : store.logs.storedRange(sequence, of: log)
             }
             return .commitFound(link, log, run ?? nil)
-        case .countHoldings:
-            return store.attempt("count the records", holdings).map(Input.holdingsCounted)
+        case .countRecords:
+            return store.attempt("count the records", recordCounts).map(Input.storeCounted)
         case .saveAddress(let node, let address):
             store.attempt("save a peer's address") { try store.peers.remember(node, at: address) }
         case .saveDeparture(let node, let message):
@@ -70,8 +71,8 @@ package struct StoreRequestHandler {
         return nil
     }
 
-    private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> ComparisonResult {
-        let result: ComparisonResult? = store.attempt("compare digests with a peer") {
+    private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> SyncTurnResult {
+        let result: SyncTurnResult? = store.attempt("compare digests with a peer") {
             do {
                 if let turn {
                     var outcome: SyncSession.Outcome = try store.answer(turn, in: &session)
@@ -79,9 +80,9 @@ package struct StoreRequestHandler {
                     return .outcome(outcome)
                 }
                 var outcome = SyncSession.Outcome()
-                outcome.reply = try store.consult { try session.begin($0) }
+                outcome.reply = try store.readDigests { try session.begin($0) }
                 return .outcome(outcome)
-            } catch let refusal as SyncRefusal { return .refused(refusal) }
+            } catch let refusal as SyncViolation { return .refused(refusal) }
         }
         return result ?? .failed
     }
@@ -112,15 +113,15 @@ package struct StoreRequestHandler {
         return true
     }
 
-    private func holdings() throws -> Holdings {
+    private func recordCounts() throws -> StoreCounts {
         // Certificates that found no disk space are retried at the pace of this request.
         store.certificates.addDeferred()
-        var holdings = Holdings()
-        holdings.known = try store.knownCounts()
-        holdings.damaged = try store.damageCount(in: nil)
-        holdings.damageMet = store.damageMet
-        holdings.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
-        return holdings
+        var counts = StoreCounts()
+        counts.records = try store.knownCounts()
+        counts.corruptRecords = try store.lostRecordCount(in: nil)
+        counts.corruptionEvents = store.corruptionEvents
+        counts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        return counts
     }
 }
 

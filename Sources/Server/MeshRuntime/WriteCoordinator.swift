@@ -24,7 +24,7 @@ package final class WriteCoordinator: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
-    private let acknowledgements = Mutex(PendingReplies<Acknowledgements.Reached>())
+    private let acknowledgements = Mutex(PendingReplies<AckTracker.Status>())
     private let rightsSearches = Mutex(PendingReplies<Bool>())
     private let fenceRounds = Mutex(PendingReplies<Bool>())
     /// For each idempotency key, the number of attempts that will go to the store again.
@@ -38,7 +38,7 @@ package final class WriteCoordinator: Sendable {
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
         writer.write(request) { [self] result in
-            conclude(request, result, deadline: deadline, maySeek: true, reply: reply)
+            handleResult(request, result, deadline: deadline, maySeek: true, reply: reply)
         }
     }
 
@@ -48,20 +48,20 @@ package final class WriteCoordinator: Sendable {
     /// - Parameter dot: the last dot of the write.
     package func acknowledge(
         _ dot: Dot, in scope: Scope, _ level: AckLevel, within wait: Duration,
-        reply: @escaping @Sendable (Acknowledgements.Reached) -> Void
+        reply: @escaping @Sendable (AckTracker.Status) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
         guard let number = acknowledgements.withLock({ $0.add(reply, timer: nil) }) else {
-            return reply(onlyHere)
+            return reply(localOnly)
         }
-        let want = Acknowledgements.Want(
+        let waiting = AckTracker.PendingWrite(
             number: number, log: LogName(scope: scope, author: dot.author), through: dot.sequence,
-            level: level, until: deadline)
-        if !scheduler.post(.acknowledge(want)) { acknowledged(number, onlyHere) }
+            level: level, deadline: deadline)
+        if !scheduler.post(.acknowledge(waiting)) { acknowledged(number, localOnly) }
     }
 
-    func acknowledged(_ number: UInt64, _ reached: Acknowledgements.Reached) {
-        acknowledgements.withLock { $0.remove(number) }?(reached)
+    func acknowledged(_ number: UInt64, _ status: AckTracker.Status) {
+        acknowledgements.withLock { $0.remove(number) }?(status)
     }
 
     func rightsSearchEnded(_ number: UInt64, hasRights: Bool) {
@@ -74,17 +74,17 @@ package final class WriteCoordinator: Sendable {
 
     func stop() {
         for reply in fenceRounds.withLock({ $0.close() }) { reply(false) }
-        for reply in acknowledgements.withLock({ $0.close() }) { reply(onlyHere) }
+        for reply in acknowledgements.withLock({ $0.close() }) { reply(localOnly) }
         for reply in rightsSearches.withLock({ $0.close() }) { reply(false) }
     }
 
-    private var onlyHere: Acknowledgements.Reached {
-        Acknowledgements.Reached(holders: [store.identity.certificate.node], isMet: false)
+    private var localOnly: AckTracker.Status {
+        AckTracker.Status(holders: [store.identity.certificate.node], isMet: false)
     }
 
     /// A neighbour may transfer fewer rights than a write needs, so it asks until the deadline.
     /// A failed search is followed by one more try, because the counter may be sold out by then.
-    private func conclude(
+    private func handleResult(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
         maySeek: Bool, reply: @escaping Reply
     ) {
@@ -97,7 +97,7 @@ package final class WriteCoordinator: Sendable {
             scheduler.runStoreWork(mayBlock: false) {
                 self.writer.write(request) { result in
                     self.countWaiting(request, by: -1)
-                    self.conclude(
+                    self.handleResult(
                         request, result, deadline: deadline, maySeek: hasRights, reply: reply)
                 }
             }
@@ -154,7 +154,7 @@ package final class WriteCoordinator: Sendable {
     private func seekRights(
         _ shortage: FloorShortage, deadline: Instant, reply: @escaping @Sendable (Bool) -> Void
     ) {
-        let interval: Duration = RightsSearch.patience + Self.timerMargin
+        let interval: Duration = RightsSearch.holderTimeout + Self.timerMargin
         let timer = scheduler.post(
             .writeTimerFired, after: min(interval, deadline.since(scheduler.now)),
             repeating: interval
@@ -162,10 +162,10 @@ package final class WriteCoordinator: Sendable {
         guard let number = rightsSearches.withLock({ $0.add(reply, timer: timer) }) else {
             return reply(false)
         }
-        let want = RightsSearch.Want(
+        let waiting = RightsSearch.WaitingWrite(
             number: number, shortage.lacking, holders: shortage.holders, further: shortage.further,
             until: deadline)
-        if !scheduler.post(.seekRights(want)) { rightsSearchEnded(number, hasRights: false) }
+        if !scheduler.post(.seekRights(waiting)) { rightsSearchEnded(number, hasRights: false) }
     }
 }
 

@@ -18,10 +18,10 @@ internal import Synchronization
 /// and switches expire group memberships.
 package final class BeaconPort: Sendable {
     /// The maximum number of datagrams read from one socket in 100 ms.
-    private static let readAtOnce = 50
-    private let paused = Atomic<Int>(0)
+    private static let readLimit = 50
+    private let pauseCount = Atomic<Int>(0)
     /// How often reading was paused because that limit was reached.
-    package var pauses: Int { paused.load(ordering: .relaxed) }
+    package var pauses: Int { pauseCount.load(ordering: .relaxed) }
 
     /// The multicast group and its socket options.
     package struct Group: Sendable {
@@ -92,16 +92,16 @@ package final class BeaconPort: Sendable {
 
     private let group: any EventLoopGroup
     private let settings: Group
-    private let heard: @Sendable (Arrival) -> Void
+    private let onReceive: @Sendable (Arrival) -> Void
     private let state = Mutex(State())
 
     /// No socket is opened until `refresh` is called.
     package init(
-        group: any EventLoopGroup, settings: Group, heard: @escaping @Sendable (Arrival) -> Void
+        group: any EventLoopGroup, settings: Group, onReceive: @escaping @Sendable (Arrival) -> Void
     ) {
         self.group = group
         self.settings = settings
-        self.heard = heard
+        self.onReceive = onReceive
     }
 
     /// The statistics of the interfaces that are in use.
@@ -120,8 +120,8 @@ package final class BeaconPort: Sendable {
     /// The addresses at which a listener can be dialled from this host's LANs, IPv4 first.
     package static func lanHosts(listeningOn listener: String, among names: [String]?) -> [String] {
         let hosts: [String] = ((try? System.enumerateDevices()) ?? []).compactMap { device in
-            guard let address = device.address, isSegment(device.name, among: names),
-                listener == ListenHost.every || listener == address.ipAddress
+            guard let address = device.address, isLAN(device.name, among: names),
+                listener == ListenHost.wildcard || listener == address.ipAddress
                     || (listener == "::" && address.protocol == .inet6)
             else { return nil }
             return HostPort.host(address)
@@ -137,7 +137,7 @@ package final class BeaconPort: Sendable {
             device.multicastSupported && (settings.interfaces?.contains(device.name) ?? true)
                 && (device.name != "lo" || settings.interfaces?.contains("lo") == true)
         }
-        await reopen(devices)
+        await closeStaleReceivers(devices)
         await openReceivers()
         for receiver in state.withLock({ $0.receivers }) { await join(receiver, devices) }
         let current = Set(devices.compactMap { Self.key($0) })
@@ -182,7 +182,7 @@ package final class BeaconPort: Sendable {
     /// Closes the receiver of each address family that has lost an interface.
     ///
     /// The stale group membership would otherwise count towards the socket's limit (20 for IPv4).
-    private func reopen(_ devices: [NIONetworkDevice]) async {
+    private func closeStaleReceivers(_ devices: [NIONetworkDevice]) async {
         let current = Set(devices.compactMap(Joined.init))
         let closed = state.withLock { state in
             let families = Set(state.joined.subtracting(current).map(\.family))
@@ -207,9 +207,9 @@ package final class BeaconPort: Sendable {
             let receiver = try? await bootstrap().channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handler = DatagramHandler(
-                        atMost: Self.readAtOnce,
-                        paused: { self.paused.add(1, ordering: .relaxed) },
-                        heard: { self.receive($0) })
+                        atMost: Self.readLimit,
+                        onPause: { self.pauseCount.add(1, ordering: .relaxed) },
+                        onReceive: { self.receive($0) })
                     try channel.pipeline.syncOperations.addHandler(handler)
                 }
             }.bind(to: address).get()
@@ -278,7 +278,7 @@ package final class BeaconPort: Sendable {
     private func receive(_ envelope: AddressedEnvelope<ByteBuffer>) {
         let bytes = Array(envelope.data.readableBytesView)
         let source = envelope.remoteAddress
-        heard(
+        onReceive(
             Arrival(
                 bytes: bytes, source: source,
                 interface: Self.interface(of: source, state.withLock { $0.devices })))
@@ -308,7 +308,7 @@ package final class BeaconPort: Sendable {
 
     /// Whether an interface is a LAN with multicast, and not a tunnel or point-to-point link.
     /// Loopback counts only if `interfaces` names it.
-    package static func isSegment(_ name: String, among interfaces: [String]?) -> Bool {
+    package static func isLAN(_ name: String, among interfaces: [String]?) -> Bool {
         guard interfaces?.contains(name) ?? (name != "lo") else { return false }
         return ((try? System.enumerateDevices()) ?? []).contains {
             $0.name == name && $0.multicastSupported && $0.pointToPointDestinationAddress == nil

@@ -26,20 +26,20 @@ package final class DatagramPort: Sendable {
     /// - Parameter onReceive: called on the event loop with each datagram and its source.
     package static func open(
         group: any EventLoopGroup, host: String, port: Int,
-        heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
+        onReceive: @escaping @Sendable ([UInt8], SocketAddress) -> Void
     ) async throws -> DatagramPort {
-        var pairs = [try await bind(group, host, port: port, heard: heard)]
-        if host == ListenHost.every,
-            let other = try? await bind(group, "::", port: port, heard: heard)
+        var pairs = [try await bind(group, host, port: port, onReceive: onReceive)]
+        if host == ListenHost.wildcard,
+            let ipv6 = try? await bind(group, "::", port: port, onReceive: onReceive)
         {
-            pairs.append(other)
+            pairs.append(ipv6)
         }
         return DatagramPort(pairs.map(\.0), pairs.map(\.1))
     }
 
     private static func bind(
         _ group: any EventLoopGroup, _ host: String, port: Int,
-        heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
+        onReceive: @escaping @Sendable ([UInt8], SocketAddress) -> Void
     ) async throws -> (DatagramSocket, any Channel) {
         let socket = try DatagramSocket(boundTo: try ListenHost.address(host, port: port))
         let bootstrap = DatagramBootstrap(group: group)
@@ -49,7 +49,7 @@ package final class DatagramPort: Sendable {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handler = DatagramHandler { envelope in
-                        heard(Array(envelope.data.readableBytesView), envelope.remoteAddress)
+                        onReceive(Array(envelope.data.readableBytesView), envelope.remoteAddress)
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
                 }
@@ -75,7 +75,7 @@ package final class DatagramPort: Sendable {
 /// Helpers for binding to a configured host.
 enum ListenHost {
     /// Stands for all addresses, including those of IPv6 if it is available.
-    static let every = "0.0.0.0"
+    static let wildcard = "0.0.0.0"
 
     /// IP literals bypass the system's resolver, which would turn an IPv4 address into an IPv6 one
     /// on a host without IPv4.

@@ -119,9 +119,9 @@ final class DatagramHandler: ChannelInboundHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
 
     private static let window = TimeAmount.milliseconds(100)
-    private let most: Int
-    private let paused: () -> Void
-    private let heard: (AddressedEnvelope<ByteBuffer>) -> Void
+    private let limit: Int
+    private let onPause: () -> Void
+    private let onReceive: (AddressedEnvelope<ByteBuffer>) -> Void
     private var windowEnds = NIODeadline.uptimeNanoseconds(0)
     private var count = 0
 
@@ -130,12 +130,12 @@ final class DatagramHandler: ChannelInboundHandler {
     ///     drops what overflows its buffer, so a flood costs little.
     ///   - onPause: called at each such pause.
     init(
-        atMost most: Int = .max, paused: @escaping () -> Void = {},
-        heard: @escaping (AddressedEnvelope<ByteBuffer>) -> Void
+        atMost limit: Int = .max, onPause: @escaping () -> Void = {},
+        onReceive: @escaping (AddressedEnvelope<ByteBuffer>) -> Void
     ) {
-        self.most = most
-        self.paused = paused
-        self.heard = heard
+        self.limit = limit
+        self.onPause = onPause
+        self.onReceive = onReceive
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -145,12 +145,12 @@ final class DatagramHandler: ChannelInboundHandler {
             count = 0
         }
         count += 1
-        if count == most { rest(context) }
-        heard(unwrapInboundIn(data))
+        if count == limit { pauseReading(context) }
+        onReceive(unwrapInboundIn(data))
     }
 
-    private func rest(_ context: ChannelHandlerContext) {
-        paused()
+    private func pauseReading(_ context: ChannelHandlerContext) {
+        onPause()
         let channel = context.channel
         channel.setOption(.autoRead, value: false).whenComplete { _ in }
         context.eventLoop.scheduleTask(in: Self.window) {

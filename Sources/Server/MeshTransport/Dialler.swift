@@ -87,7 +87,7 @@ final class Dialler: Sendable {
 
     private static func isOnLAN(_ target: SocketAddress) -> Bool {
         guard let interface = BeaconPort.interface(of: target) else { return false }
-        return interface == "lo" || BeaconPort.isSegment(interface, among: nil)
+        return interface == "lo" || BeaconPort.isLAN(interface, among: nil)
     }
 
     /// - Parameter route: leads to the proxy.

@@ -26,7 +26,7 @@ package struct InterfaceAddress: Sendable {
 
     private let bytes: [UInt8]
     private let index: UInt32
-    private let hardware: [UInt8]
+    private let mac: [UInt8]
 
     /// Finds the interface whose network contains the address; nil if there is none.
     package init?(_ address: IPAddress) {
@@ -43,22 +43,22 @@ package struct InterfaceAddress: Sendable {
         let path = "/sys/class/net/\(name)/address"
         // An unreadable address fails the initialiser below.
         let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
-        let hardware = text.split { !$0.isHexDigit }.compactMap { UInt8($0, radix: 16) }
-        guard hardware.count == 6 else { return nil }
-        (bytes, self.index, self.hardware) = (address.bytes, index, hardware)
+        let mac = text.split { !$0.isHexDigit }.compactMap { UInt8($0, radix: 16) }
+        guard mac.count == 6 else { return nil }
+        (bytes, self.index, self.mac) = (address.bytes, index, mac)
     }
 
     /// Adds the address to the interface, or renews it for another second.
     package func renew() throws(Refused) {
         // NLM_F_CREATE and NLM_F_REPLACE.
-        try ask(type: 20, flags: 0x400 | 0x100, seconds: Self.lifetimeSeconds)
+        try request(type: 20, flags: 0x400 | 0x100, seconds: Self.lifetimeSeconds)
     }
 
     /// Removes the address immediately.
-    package func drop() throws(Refused) { try ask(type: 21, flags: 0, seconds: nil) }
+    package func remove() throws(Refused) { try request(type: 21, flags: 0, seconds: nil) }
 
     /// Sends an rtnetlink request of type RTM_NEWADDR (20) or RTM_DELADDR (21).
-    private func ask(type: UInt16, flags: UInt16, seconds: UInt32?) throws(Refused) {
+    private func request(type: UInt16, flags: UInt16, seconds: UInt32?) throws(Refused) {
         var body = WireWriter()
         // The `ifaddrmsg` has a /32 prefix, which adds no subnet route, and RT_SCOPE_UNIVERSE.
         for byte in [UInt8(AF_INET), 32, 0, 0] { body.u8(byte) }
@@ -96,10 +96,10 @@ package struct InterfaceAddress: Sendable {
         guard write(descriptor, message, message.count) == message.count else {
             return errno
         }
-        var answer = [UInt8](repeating: 0, count: 1024)
-        let count = recv(descriptor, &answer, answer.count, 0)
+        var response = [UInt8](repeating: 0, count: 1024)
+        let count = recv(descriptor, &response, response.count, 0)
         guard count >= 20 else { return count < 0 ? errno : EIO }
-        var reader = WireReader(Array(answer[16..<20]))
+        var reader = WireReader(Array(response[16..<20]))
         return (try? reader.u32()).map { -CInt(bitPattern: $0) } ?? EIO
     }
 
@@ -109,12 +109,12 @@ package struct InterfaceAddress: Sendable {
             AF_PACKET, CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        let everybody = [UInt8](repeating: 0xff, count: 6)
+        let broadcast = [UInt8](repeating: 0xff, count: 6)
         // Some hosts learn only from ARP requests (1), and others from replies (2).
         for operation: UInt8 in [1, 2] {
             let frame: [UInt8] =
-                everybody + hardware + [8, 6] + [0, 1, 8, 0, 6, 4, 0, operation] + hardware + bytes
-                + (operation == 1 ? [UInt8](repeating: 0, count: 6) : hardware) + bytes
+                broadcast + mac + [8, 6] + [0, 1, 8, 0, 6, 4, 0, operation] + mac + bytes
+                + (operation == 1 ? [UInt8](repeating: 0, count: 6) : mac) + bytes
             Self.send(frame, descriptor, index: index)
         }
     }

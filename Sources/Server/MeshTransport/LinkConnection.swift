@@ -39,7 +39,7 @@ package final class LinkConnection: Sendable {
         /// How long each step of the handshake may take, plus an allowance for the round trip.
         package var handshake = TimeAmount.seconds(5)
         /// How long each frame of a root document may take after that.
-        package var settling = TimeAmount.seconds(60)
+        package var rootFrame = TimeAmount.seconds(60)
         /// How many incoming connections may deliver a long root document at once.
         package var rootDownloads = 8
         /// How long bytes may wait for a peer that does not read.
@@ -47,8 +47,8 @@ package final class LinkConnection: Sendable {
         /// The maximum number of bytes queued for one peer.
         package var bytesWaiting = 16 << 20
         /// When the queues of all peers exceed this, each is limited to `bytesUnderPressure`.
-        package var bytesOfAll = 256 << 20
-        package var bytesLeast = 2 << 20
+        package var totalBytesMax = 256 << 20
+        package var bytesUnderPressure = 2 << 20
 
         package init() {}
     }

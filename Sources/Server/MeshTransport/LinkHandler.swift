@@ -57,8 +57,8 @@ final class LinkHandler: ChannelDuplexHandler {
     private var deadline: Scheduled<Void>?
     private var failure: LinkError?
     private var reason = "the connection was closed"
-    private var isLate = false
-    private var isSettling = false
+    private var hasTimedOut = false
+    private var isTransferringRoot = false
     private var bytesWaiting = 0
     private let shared: SharedBuffers
     private var lastDrain = NIODeadline.now()
@@ -98,11 +98,11 @@ final class LinkHandler: ChannelDuplexHandler {
         let allowance =
             isProxied
             ? .seconds(25) : min(TCPStatus(of: context.channel).roundTrip * 8, .seconds(25))
-        expect(within: limits.handshake + allowance, context)
+        setDeadline(within: limits.handshake + allowance, context)
     }
 
     /// Replaces the deadline after which the handshake times out.
-    private func expect(within time: TimeAmount, _ context: ChannelHandlerContext) {
+    private func setDeadline(within time: TimeAmount, _ context: ChannelHandlerContext) {
         deadline?.cancel()
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         deadline = context.eventLoop.scheduleTask(in: time) {
@@ -113,11 +113,11 @@ final class LinkHandler: ChannelDuplexHandler {
 
     private func timeOut(_ context: ChannelHandlerContext) {
         reason = "the handshake timed out"
-        isLate = true
+        hasTimedOut = true
         reportStall()
         guard let probe = machine.probe() else { return context.close(promise: nil) }
         write(probe, context)
-        expect(within: .seconds(1) + TCPStatus(of: context.channel).roundTrip * 2, context)
+        setDeadline(within: .seconds(1) + TCPStatus(of: context.channel).roundTrip * 2, context)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -158,9 +158,9 @@ final class LinkHandler: ChannelDuplexHandler {
         guard let connection else { return }
         switch event {
         case .send(let bytes):
-            if !isSettling { expectHandshakeStep(context) }
+            if !isTransferringRoot { expectHandshakeStep(context) }
             write(bytes, context)
-            if isSettling, machine.isSendingRoot { continueRootWhenDrained(context) }
+            if isTransferringRoot, machine.isSendingRoot { continueRootWhenDrained(context) }
         case .established(let peer):
             deadline?.cancel()
             deadline = nil
@@ -175,15 +175,15 @@ final class LinkHandler: ChannelDuplexHandler {
             if let message = try multiplexer?.receive(bytes, now: now) {
                 callbacks.message(connection, message)
             }
-        case .settling:
-            if isSettling, !reserveRootDownload() {
+        case .transferringRoot:
+            if isTransferringRoot, !reserveRootDownload() {
                 reason = "other peers are already sending the root document"
                 isClosing = true
                 return context.close(promise: nil)
             }
-            isSettling = true
+            isTransferringRoot = true
             reason = "the transfer of the root document was interrupted"
-            expect(within: limits.settling, context)
+            setDeadline(within: limits.rootFrame, context)
             guard machine.isSendingRoot else { return }
             onSendingRoot?()
             // A small buffer bounds the kernel's memory, and makes completed writes show progress.
@@ -208,7 +208,7 @@ final class LinkHandler: ChannelDuplexHandler {
 
     private func continueRootWhenDrained(_ context: ChannelHandlerContext) {
         // The kernel takes more only after it has delivered several frames.
-        expect(within: limits.settling * 8, context)
+        setDeadline(within: limits.rootFrame * 8, context)
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenSuccess {
             // A write can complete at once, so a direct call would recurse for every frame.
@@ -230,7 +230,7 @@ final class LinkHandler: ChannelDuplexHandler {
 
     private func fail(_ error: LinkError, _ context: ChannelHandlerContext) {
         // A mesh server that responds only after the timeout has still timed out.
-        if !isLate || error == .webServer { (failure, reason) = (error, "\(error)") }
+        if !hasTimedOut || error == .webServer { (failure, reason) = (error, "\(error)") }
         write(machine.refusal(for: error), context)
         context.close(promise: nil)
     }
@@ -252,7 +252,7 @@ final class LinkHandler: ChannelDuplexHandler {
         case .messages(let messages):
             do throws(LinkError) {
                 var bytes: [UInt8] = []
-                for message in messages { bytes += try machine.seal(message) }
+                for message in messages { bytes += try machine.encrypt(message) }
                 write(bytes, context)
             } catch {
                 fail(error, context)
@@ -269,10 +269,10 @@ final class LinkHandler: ChannelDuplexHandler {
     private func pump(_ context: ChannelHandlerContext) {
         while multiplexer != nil {
             let isReady = multiplexer?.isReady == true && bytesWaiting == bytesQueued
-            let room = isReady ? TCPStatus(of: context.channel).room : 0
+            let capacity = isReady ? TCPStatus(of: context.channel).writableBytes : 0
             var bytes: [UInt8] = []
-            while let message = multiplexer?.next(isSocketFull: bytes.count >= room, now: now) {
-                do throws(LinkError) { bytes += try machine.seal(message) } catch {
+            while let message = multiplexer?.next(isSocketFull: bytes.count >= capacity, now: now) {
+                do throws(LinkError) { bytes += try machine.encrypt(message) } catch {
                     return fail(error, context)
                 }
             }
@@ -299,8 +299,8 @@ final class LinkHandler: ChannelDuplexHandler {
 
     private func reserve(_ byteCount: Int) -> Bool {
         bytesWaiting += byteCount
-        let isCrowded = shared.add(byteCount) > limits.bytesOfAll
-        return bytesWaiting <= (isCrowded ? limits.bytesLeast : limits.bytesWaiting)
+        let isUnderPressure = shared.add(byteCount) > limits.totalBytesMax
+        return bytesWaiting <= (isUnderPressure ? limits.bytesUnderPressure : limits.bytesWaiting)
     }
 
     private func dropSlowReader(_ context: ChannelHandlerContext) {
@@ -358,7 +358,7 @@ final class LinkHandler: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         retireMultiplexer()
         shared.rootDownloads.withLock { [number] in _ = $0.remove(number) }
-        if deadline != nil, dialled != nil, failure == nil, !isLate, !isSettling {
+        if deadline != nil, dialled != nil, failure == nil, !hasTimedOut, !isTransferringRoot {
             failure = machine.closeError
             reason = "\(machine.closeError)"
         }

@@ -33,7 +33,7 @@ package final class LinkPort: Sendable {
         /// The incoming connections whose handshake is under way.
         var halfOpen: [UInt64: any Channel] = [:]
         var refused: UInt64 = 0
-        var epochs = EpochChoice()
+        var epochs = EpochSelector()
         var mayDial = true
     }
 
@@ -56,7 +56,7 @@ package final class LinkPort: Sendable {
     private let limits: Limits
     private let state: Mutex<State>
     private let shared = SharedBuffers()
-    private let packs: Bool
+    private let compresses: Bool
     private let proxy: LinkProxy?
     private let dialler: Dialler
     private let routes: RouteFinder
@@ -68,13 +68,14 @@ package final class LinkPort: Sendable {
     /// - Parameter compresses: whether messages between sites are compressed.
     package init(
         group: any EventLoopGroup, identity: LinkIdentity, callbacks: LinkCallbacks,
-        packs: Bool = false, proxy: LinkProxy? = nil, addresses: AddressStorage = AddressStorage(),
+        compresses: Bool = false, proxy: LinkProxy? = nil,
+        addresses: AddressStorage = AddressStorage(),
         limits: Limits = Limits()
     ) {
         let slots = HandshakeSlots(
             capacity: limits.halfOpen, rootTransfersMax: limits.rootTransfers)
         state = Mutex(State(slots: slots))
-        self.packs = packs
+        self.compresses = compresses
         self.proxy = proxy
         dialler = Dialler(group: group, timeout: limits.dial)
         routes = RouteFinder(storage: addresses, isCentral: identity.certificate.ticket.isCentral)
@@ -92,10 +93,10 @@ package final class LinkPort: Sendable {
     /// - Returns: the channels. The local address of the first has the port that was bound.
     package func listen(host: String, port: Int) async throws -> [any Channel] {
         let first = try await bind(host, port)
-        guard host == ListenHost.every, let taken = first.localAddress?.port,
-            let other = try? await bind("::", taken)
+        guard host == ListenHost.wildcard, let boundPort = first.localAddress?.port,
+            let ipv6 = try? await bind("::", boundPort)
         else { return [first] }
-        return [first, other]
+        return [first, ipv6]
     }
 
     private func bind(_ host: String, _ port: Int) async throws -> any Channel {
@@ -157,7 +158,7 @@ package final class LinkPort: Sendable {
             channel = try await dialler.connect(over: route, initializer: initializer)
         }
         for await (id, failure) in attempt.results.stream where id == ObjectIdentifier(channel) {
-            state.withLock { $0.epochs.ended(attempt.peerKey, failure?.linkError) }
+            state.withLock { $0.epochs.recordResult(attempt.peerKey, failure?.linkError) }
             if let failure { throw failure }
             return channel.remoteAddress.flatMap { HostPort.dialable($0, port: route.key.port) }
         }
@@ -173,19 +174,19 @@ package final class LinkPort: Sendable {
         }
         guard dialled != nil || admit(channel, as: number) else { return channel.close() }
         let secret = Bytes32(Sodium.random(32)) ?? .zero
-        let known = identity.secrets.all.count
-        let back =
+        let epochCount = identity.secrets.all.count
+        let epochsBack =
             attempt.map { attempt in
-                state.withLock { $0.epochs.back(attempt.peerKey, of: known) }
+                state.withLock { $0.epochs.epochsBack(attempt.peerKey, of: epochCount) }
             } ?? 0
         return channel.eventLoop.makeCompletedFuture {
             var machine = LinkMachine(
                 identity: identity, isInitiator: dialled != nil, expecting: nil,
-                ephemeral: AgreementKey(secret: secret), epochsBack: back,
+                ephemeral: AgreementKey(secret: secret), epochsBack: epochsBack,
                 codec: codec(on: channel.eventLoop))
             machine.avoided = attempt?.avoided ?? []
             let handler = LinkHandler(
-                machine: machine, number: number, dialled: dialled, callbacks: tracked(),
+                machine: machine, number: number, dialled: dialled, callbacks: trackedCallbacks(),
                 limits: limits.connection, shared: shared)
             if let attempt {
                 let id = ObjectIdentifier(channel)
@@ -213,8 +214,8 @@ package final class LinkPort: Sendable {
             if admission != .refused { state.halfOpen[number] = channel }
             return admission
         }
-        if case .replaces(let other) = admission {
-            state.withLock { $0.halfOpen[other] }?.close(promise: nil)
+        if case .replaces(let evicted) = admission {
+            state.withLock { $0.halfOpen[evicted] }?.close(promise: nil)
         }
         channel.closeFuture.whenComplete { _ in self.release(number) }
         return admission != .refused
@@ -228,7 +229,7 @@ package final class LinkPort: Sendable {
     }
 
     private func codec(on loop: any EventLoop) -> Zstd? {
-        guard packs else { return nil }
+        guard compresses else { return nil }
         if let codec = Self.codecs.currentValue { return codec.value }
         guard let codec = Zstd() else { return nil }
         Self.codecs.currentValue = NIOLoopBoundBox(codec, eventLoop: loop)
@@ -236,7 +237,7 @@ package final class LinkPort: Sendable {
     }
 
     /// Wraps the owner's callbacks so that an established link frees its handshake slot.
-    private func tracked() -> LinkCallbacks {
+    private func trackedCallbacks() -> LinkCallbacks {
         var tracked: LinkCallbacks = callbacks
         tracked.established = { connection, peer in
             self.release(connection.number)

@@ -57,7 +57,9 @@ final class RouteFinder: Sendable {
         } catch {
             if case .alreadyLinked = error.linkError { throw error }
             let untried = previous.filter { !answer.contains($0) }
-            guard let key = untried.min(), error.linkError?.isOfRoot != true else { throw error }
+            guard let key = untried.min(), error.linkError?.isRootUpdate != true else {
+                throw error
+            }
             try await fallBack(
                 on: Route(addresses: untried, key: key), after: error, attempt: attempt)
         }

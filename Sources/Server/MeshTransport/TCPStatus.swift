@@ -29,8 +29,9 @@ struct TCPStatus {
     /// The bytes that may be written before more than 100 ms of data, or 4 KiB, waits unsent.
     ///
     /// `TCP_NOTSENT_LOWAT` is too coarse: Linux checks it once per buffer of up to 64 KiB.
-    var room: Int {
-        let perTenth = congestionWindow * segmentSize / max(roundTripMicroseconds / 1000, 1) * 100
-        return min(max(perTenth, 4 << 10), 1 << 20) - unsentBytes
+    var writableBytes: Int {
+        let bytesPer100ms =
+            congestionWindow * segmentSize / max(roundTripMicroseconds / 1000, 1) * 100
+        return min(max(bytesPer100ms, 4 << 10), 1 << 20) - unsentBytes
     }
 }

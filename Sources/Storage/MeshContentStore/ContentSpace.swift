@@ -6,32 +6,32 @@ package import MeshContent
 package import MeshCore
 
 /// Accounts for disk space: what a new release needs, and what removing old ones frees.
-package struct ShelfSpace {
-    private let shelf: DiskShelf
+package struct ContentSpace {
+    private let store: DiskContentStore
 
-    package init(_ shelf: DiskShelf) { self.shelf = shelf }
+    package init(_ store: DiskContentStore) { self.store = store }
 
     /// How many more bytes must be free before a release can be stored; 0 if it fits.
     package func shortfall(of manifest: Manifest, id: Digest) -> UInt64 {
-        guard shelf.trees[id] == nil, let (needed, free) = demand(of: manifest, id: id) else {
+        guard store.trees[id] == nil, let (needed, free) = demand(of: manifest, id: id) else {
             return 0
         }
-        return (needed &+ shelf.reserve) - min(needed &+ shelf.reserve, free)
+        return (needed &+ store.reserve) - min(needed &+ store.reserve, free)
     }
 
     /// The bytes still to be written for this release and all unfinished ones, and the free bytes.
     /// Returns nil if `statvfs` fails.
     func demand(of manifest: Manifest, id: Digest) -> (needed: UInt64, free: UInt64)? {
         var needed = manifest.files.reduce(0 as UInt64) {
-            $0 + (shelf.files[DiskShelf.content(of: $1)] == nil ? $1.byteCount : 0)
+            $0 + (store.filesByHash[DiskContentStore.contentHash(of: $1)] == nil ? $1.byteCount : 0)
         }
-        needed -= min(needed, allocated("\(shelf.root)/\(manifest.channel)/trees/\(id).part"))
-        for other in shelf.trees.values where !other.isWhole {
+        needed -= min(needed, allocated("\(store.root)/\(manifest.channel)/trees/\(id).part"))
+        for other in store.trees.values where !other.isComplete {
             let all = other.layout.manifest.byteCount
             needed += all - min(all, allocated(other.path))
         }
         var system = statvfs()
-        guard statvfs(shelf.root, &system) == 0 else { return nil }
+        guard statvfs(store.root, &system) == 0 else { return nil }
         return (needed, UInt64(system.f_bavail) * UInt64(system.f_frsize))
     }
 
@@ -41,13 +41,13 @@ package struct ShelfSpace {
     /// - Parameter incoming: a release about to be stored. Files that it shares free nothing.
     package func freed(byRemoving manifests: [Digest], before incoming: Manifest? = nil) -> [UInt64]
     {
-        let reused = Set((incoming?.files ?? []).map { DiskShelf.content(of: $0) })
+        let reused = Set((incoming?.files ?? []).map { DiskContentStore.contentHash(of: $0) })
         var removedLinks: [ino_t: Int] = [:]
         return manifests.map { manifest -> UInt64 in
-            guard let tree = shelf.trees[manifest] else { return 0 }
+            guard let tree = store.trees[manifest] else { return 0 }
             var total: UInt64 = 0
             for file in tree.layout.manifest.files
-            where !reused.contains(DiskShelf.content(of: file)) {
+            where !reused.contains(DiskContentStore.contentHash(of: file)) {
                 var status = stat()
                 guard lstat("\(tree.path)/\(file.path)", &status) == 0 else { continue }
                 removedLinks[status.st_ino, default: 0] += 1

@@ -22,14 +22,14 @@ package import MeshStore
 ///
 /// Chunks are not stored separately, but read from the files that contain them and verified. A tree
 /// gets its final name only once it is complete and synced. Only one thread may use the store.
-package final class DiskShelf: ContentShelf {
+package final class DiskContentStore: ContentStore {
     final class Tree {
         let channel: String
         let layout: Layout
         var path: String
-        var isWhole: Bool
+        var isComplete: Bool
         /// Whether each chunk has been written. It is unused once the tree is complete.
-        var here: [Bool]
+        var isStored: [Bool]
         /// The chunks of a complete tree whose bytes have changed on disk.
         var damaged: Set<Int> = []
         /// Files that are believed to be damaged, and whose chunks have yet to be checked.
@@ -42,12 +42,12 @@ package final class DiskShelf: ContentShelf {
             suspects.union(damaged.flatMap { layout.positions[$0].map(\.file) })
         }
 
-        init(channel: String, layout: Layout, path: String, isWhole: Bool) {
+        init(channel: String, layout: Layout, path: String, isComplete: Bool) {
             self.channel = channel
             self.layout = layout
             self.path = path
-            self.isWhole = isWhole
-            here = isWhole ? [] : Array(repeating: false, count: layout.chunks.count)
+            self.isComplete = isComplete
+            isStored = isComplete ? [] : Array(repeating: false, count: layout.chunks.count)
         }
     }
 
@@ -55,16 +55,16 @@ package final class DiskShelf: ContentShelf {
     package let root: String
     var trees: [Digest: Tree] = [:]
     /// Locates the chunks of complete trees by hash, so that none is downloaded twice.
-    var index: [Digest: (tree: Digest, place: Int32)] = [:]
+    var chunksByHash: [Digest: (tree: Digest, chunkIndex: Int32)] = [:]
     /// The paths of complete trees' files by content hash, so that duplicates can be hard-linked.
-    var files: [Digest: String] = [:]
+    var filesByHash: [Digest: String] = [:]
     /// The complete trees in which `read` has found damage since the last `takeNewlyDamaged`.
-    private var found: Set<Digest> = []
+    private var newlyDamaged: Set<Digest> = []
     /// Caches the latest manifest, because peers request it in parts.
     private var lastManifest: (id: Digest, bytes: [UInt8])?
     /// The disk space, in bytes, that releases must leave free for records.
     let reserve: UInt64
-    let folders: ShelfFolders
+    let folders: ContentFolders
 
     /// Opens or creates the directory, and loads its complete trees.
     ///
@@ -73,7 +73,7 @@ package final class DiskShelf: ContentShelf {
         root: String, reserve: UInt64 = 256 << 20,
         report: @escaping (String, any Error) -> Void
     ) throws(StoreError) {
-        (self.root, self.reserve, folders) = (root, reserve, ShelfFolders(report: report))
+        (self.root, self.reserve, folders) = (root, reserve, ContentFolders(report: report))
         try Self.makeFolder(root)
         try Self.makeFolder("\(root)/.manifests")
         for channel in folders.names(in: root) where Name.isValid(channel) {
@@ -99,23 +99,24 @@ package final class DiskShelf: ContentShelf {
         else { return }
         let tree = Tree(
             channel: channel, layout: Layout(decoded),
-            path: "\(root)/\(channel)/trees/\(manifest)", isWhole: true)
+            path: "\(root)/\(channel)/trees/\(manifest)", isComplete: true)
         trees[manifest] = tree
-        enter(manifest, tree)
+        register(manifest, tree)
         TreeRepair(manifest, on: self)?.restore()
     }
 
-    func enter(_ manifest: Digest, _ tree: Tree) {
-        for (place, chunk) in tree.layout.chunks.enumerated() where index[chunk.id] == nil {
-            index[chunk.id] = (manifest, Int32(place))
+    func register(_ manifest: Digest, _ tree: Tree) {
+        for (chunkIndex, chunk) in tree.layout.chunks.enumerated()
+        where chunksByHash[chunk.id] == nil {
+            chunksByHash[chunk.id] = (manifest, Int32(chunkIndex))
         }
         for file in tree.layout.manifest.files {
-            let name = Self.content(of: file)
-            if files[name] == nil { files[name] = "\(tree.path)/\(file.path)" }
+            let hash = Self.contentHash(of: file)
+            if filesByHash[hash] == nil { filesByHash[hash] = "\(tree.path)/\(file.path)" }
         }
     }
 
-    static func content(of file: Manifest.File) -> Digest {
+    static func contentHash(of file: Manifest.File) -> Digest {
         var bytes: [UInt8] = [file.isExecutable ? 1 : 0]
         for chunk in file.chunks { bytes += chunk.id.array }
         return Blake2b.hash(bytes)
@@ -134,73 +135,77 @@ package final class DiskShelf: ContentShelf {
         return bytes
     }
 
-    package func takeFound() -> [Digest] {
-        defer { found = [] }
-        return found.sorted()
+    package func takeNewlyDamaged() -> [Digest] {
+        defer { newlyDamaged = [] }
+        return newlyDamaged.sorted()
     }
 
     package func layout(_ manifest: Digest) -> Layout? { trees[manifest]?.layout }
 
     /// Whether a chunk is stored and not known to be damaged.
-    package func holds(_ manifest: Digest, _ place: Int) -> Bool {
+    package func hasChunk(_ manifest: Digest, _ chunkIndex: Int) -> Bool {
         guard let tree = trees[manifest] else { return false }
-        return tree.isWhole ? !tree.damaged.contains(place) : tree.here[place]
+        return tree.isComplete ? !tree.damaged.contains(chunkIndex) : tree.isStored[chunkIndex]
     }
 
     /// Returns the first intact copy of a chunk. If none is left, marks it as damaged or missing.
-    package func read(_ manifest: Digest, _ place: Int) -> [UInt8]? {
-        guard let tree = trees[manifest], holds(manifest, place) else { return nil }
-        for position in tree.layout.positions[place] {
-            switch look(tree, position, chunk: tree.layout.chunks[place]) {
-            case .sound(let bytes): return bytes
-            case .changed: continue
-            case .notNow: return nil
+    package func read(_ manifest: Digest, _ chunkIndex: Int) -> [UInt8]? {
+        guard let tree = trees[manifest], hasChunk(manifest, chunkIndex) else { return nil }
+        for position in tree.layout.positions[chunkIndex] {
+            switch readChunk(tree, position, chunk: tree.layout.chunks[chunkIndex]) {
+            case .intact(let bytes): return bytes
+            case .damaged: continue
+            case .unavailable: return nil
             }
         }
-        if tree.isWhole {
-            tree.damaged.insert(place)
-            found.insert(manifest)
+        if tree.isComplete {
+            tree.damaged.insert(chunkIndex)
+            newlyDamaged.insert(manifest)
         } else {
-            tree.here[place] = false
+            tree.isStored[chunkIndex] = false
         }
         return nil
     }
 
-    enum Look {
-        case sound([UInt8]), changed
+    enum ChunkRead {
+        case intact([UInt8]), damaged
         /// The process is out of descriptors or memory, so the chunk may well be intact.
-        case notNow
+        case unavailable
     }
 
-    func look(_ tree: Tree, _ position: Layout.Position, chunk: Manifest.Chunk) -> Look {
+    func readChunk(_ tree: Tree, _ position: Layout.Position, chunk: Manifest.Chunk) -> ChunkRead {
         let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
-        return Self.look(at: path, offset: position.offset, chunk: chunk)
+        return Self.readChunk(at: path, offset: position.offset, chunk: chunk)
     }
 
-    static func look(at path: String, offset: UInt64, chunk: Manifest.Chunk) -> Look {
+    static func readChunk(at path: String, offset: UInt64, chunk: Manifest.Chunk) -> ChunkRead {
         errno = 0
-        guard let bytes = Self.bytes(path, offset, count: Int(chunk.byteCount)) else {
-            return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .notNow : .changed
+        guard let bytes = Self.readBytes(path, offset, count: Int(chunk.byteCount)) else {
+            return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .unavailable : .damaged
         }
-        return Manifest.id(of: bytes) == chunk.id ? .sound(bytes) : .changed
+        return Manifest.id(of: bytes) == chunk.id ? .intact(bytes) : .damaged
     }
 
     /// Writes a chunk to every position at which it occurs.
-    package func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool {
+    package func write(_ manifest: Digest, _ chunkIndex: Int, bytes: [UInt8]) -> Bool {
         guard let tree = trees[manifest] else { return false }
-        for position in tree.layout.positions[place] {
+        for position in tree.layout.positions[chunkIndex] {
             let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
-            if tree.isWhole, access(path, F_OK) != 0 {
+            if tree.isComplete, access(path, F_OK) != 0 {
                 let size = tree.layout.manifest.files[position.file].byteCount
                 guard Self.makeFile(path, size) else { return false }
             }
-            guard Self.put(bytes, path, offset: position.offset) else { return false }
+            guard Self.writeBytes(bytes, path, offset: position.offset) else { return false }
         }
-        if tree.isWhole { tree.damaged.remove(place) } else { tree.here[place] = true }
+        if tree.isComplete {
+            tree.damaged.remove(chunkIndex)
+        } else {
+            tree.isStored[chunkIndex] = true
+        }
         return true
     }
 
-    static func bytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
+    static func readBytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
@@ -246,7 +251,7 @@ package final class DiskShelf: ContentShelf {
         return ftruncate(file, off_t(size)) == 0
     }
 
-    static func put(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
+    static func writeBytes(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
         // The files of a complete tree are read-only, so a repair must first make them writable.
         var file = open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {

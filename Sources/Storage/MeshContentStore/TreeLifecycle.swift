@@ -8,14 +8,14 @@ package import MeshStore
 
 /// The life cycle of a tree, which is the directory of one release's files: its creation,
 /// completion, activation, removal and scrubbing.
-extension DiskShelf {
+extension DiskContentStore {
     /// Creates or resumes a tree, and fills its files with the chunks that this server already has.
     ///
     /// - Throws: if the manifest is invalid or the release does not fit on the disk.
     package func begin(_ manifest: Digest, _ bytes: [UInt8], channel: String) throws(StoreError) {
         if trees[manifest] != nil { return }
         let decoded: Manifest
-        do throws(ContentRefusal) { decoded = try Manifest(decoding: bytes) } catch {
+        do throws(ReleaseError) { decoded = try Manifest(decoding: bytes) } catch {
             throw .limit("\(error)")
         }
         guard decoded.channel == channel else {
@@ -27,8 +27,8 @@ extension DiskShelf {
             return try adopt(manifest, bytes, channel: channel)
         }
         let tree = Tree(
-            channel: channel, layout: layout, path: "\(folder)/\(manifest).part", isWhole: false)
-        if let (needed, free) = ShelfSpace(self).demand(of: decoded, id: manifest),
+            channel: channel, layout: layout, path: "\(folder)/\(manifest).part", isComplete: false)
+        if let (needed, free) = ContentSpace(self).demand(of: decoded, id: manifest),
             needed &+ reserve > free
         {
             throw .limit(
@@ -39,8 +39,10 @@ extension DiskShelf {
         try Self.makeFolder("\(root)/\(channel)/releases")
         try save(manifest, bytes)
         // A chunk counts as stored unless `prepareFile` finds it missing at some position.
-        tree.here = Array(repeating: true, count: layout.chunks.count)
-        for (number, file) in decoded.files.enumerated() { try lay(file, number, tree: tree) }
+        tree.isStored = Array(repeating: true, count: layout.chunks.count)
+        for (number, file) in decoded.files.enumerated() {
+            try prepareFile(file, number, tree: tree)
+        }
         trees[manifest] = tree
     }
 
@@ -59,12 +61,13 @@ extension DiskShelf {
         } catch { throw StoreError(error) }
     }
 
-    private func lay(_ file: Manifest.File, _ number: Int, tree: Tree) throws(StoreError) {
+    private func prepareFile(_ file: Manifest.File, _ fileIndex: Int, tree: Tree) throws(StoreError)
+    {
         let path = "\(tree.path)/\(file.path)"
         try Self.makeFolder(DataDirectory.folder(of: path))
-        if let same = files[Self.content(of: file)], isSound(file, at: same) {
+        if let duplicate = filesByHash[Self.contentHash(of: file)], isIntact(file, at: duplicate) {
             unlink(path)
-            if Glibc.link(same, path) == 0 { return }
+            if Glibc.link(duplicate, path) == 0 { return }
         }
         var status = stat()
         let isNew = lstat(path, &status) != 0 || status.st_blocks == 0
@@ -72,30 +75,32 @@ extension DiskShelf {
             throw .unusable("\(path) cannot be written: \(String(cString: strerror(errno)))")
         }
         var offset: UInt64 = 0
-        for (chunk, place) in zip(file.chunks, tree.layout.places[number]) {
+        for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[fileIndex]) {
             defer { offset += UInt64(chunk.byteCount) }
             // Keep what an interrupted download wrote, if it matches the hash.
-            if !isNew, let bytes = Self.bytes(path, offset, count: Int(chunk.byteCount)),
+            if !isNew, let bytes = Self.readBytes(path, offset, count: Int(chunk.byteCount)),
                 Manifest.id(of: bytes) == chunk.id
             {
                 continue
             }
-            if let known = index[chunk.id], let bytes = read(known.tree, Int(known.place)) {
-                guard Self.put(bytes, path, offset: offset) else {
+            if let known = chunksByHash[chunk.id],
+                let bytes = read(known.tree, Int(known.chunkIndex))
+            {
+                guard Self.writeBytes(bytes, path, offset: offset) else {
                     throw .unusable("\(path) cannot be written")
                 }
             } else {
-                tree.here[Int(place)] = false
+                tree.isStored[Int(chunkIndex)] = false
             }
         }
     }
 
-    private func isSound(_ file: Manifest.File, at path: String) -> Bool {
+    private func isIntact(_ file: Manifest.File, at path: String) -> Bool {
         var offset: UInt64 = 0
         guard Self.isRegular(path, size: file.byteCount) else { return false }
         return file.chunks.allSatisfy { chunk in
             defer { offset += UInt64(chunk.byteCount) }
-            return Self.bytes(path, offset, count: Int(chunk.byteCount))
+            return Self.readBytes(path, offset, count: Int(chunk.byteCount))
                 .map { Manifest.id(of: $0) == chunk.id } ?? false
         }
     }
@@ -103,18 +108,18 @@ extension DiskShelf {
     /// Completes a tree that has all its chunks: makes it read-only, syncs it and renames it.
     package func finish(_ manifest: Digest) throws(StoreError) {
         guard let tree = trees[manifest] else { return }
-        if tree.isWhole { return restoreModes(tree) }
-        guard tree.here.allSatisfy({ $0 }) else { throw .busy }
-        let place = "\(root)/\(tree.channel)/trees/\(manifest)"
+        if tree.isComplete { return restoreModes(tree) }
+        guard tree.isStored.allSatisfy({ $0 }) else { throw .busy }
+        let finalPath = "\(root)/\(tree.channel)/trees/\(manifest)"
         restoreModes(tree)
         try syncAll(tree)
-        guard rename(tree.path, place) == 0 else {
-            throw .unusable("cannot create \(place): \(String(cString: strerror(errno)))")
+        guard rename(tree.path, finalPath) == 0 else {
+            throw .unusable("cannot create \(finalPath): \(String(cString: strerror(errno)))")
         }
         try sync("\(root)/\(tree.channel)/trees")
-        tree.path = place
-        tree.isWhole = true
-        enter(manifest, tree)
+        tree.path = finalPath
+        tree.isComplete = true
+        register(manifest, tree)
     }
 
     private func restoreModes(_ tree: Tree) {
@@ -137,13 +142,13 @@ extension DiskShelf {
         for file in tree.layout.manifest.files {
             let path = "\(tree.path)/\(file.path)"
             // A file that is hard-linked from another tree was synced with that tree.
-            if isAlone(path) { try sync(path) }
+            if hasSingleLink(path) { try sync(path) }
             folders.insert(DataDirectory.folder(of: path))
         }
         for folder in folders.sorted() { try sync(folder) }
     }
 
-    private func isAlone(_ path: String) -> Bool {
+    private func hasSingleLink(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_nlink == 1
     }
@@ -159,26 +164,26 @@ extension DiskShelf {
 
     /// The path of a tree; nil unless it is complete.
     package func folder(_ manifest: Digest) -> String? {
-        trees[manifest].flatMap { $0.isWhole ? $0.path : nil }
+        trees[manifest].flatMap { $0.isComplete ? $0.path : nil }
     }
 
-    package func isWhole(_ manifest: Digest) -> Bool { trees[manifest]?.isWhole == true }
+    package func isComplete(_ manifest: Digest) -> Bool { trees[manifest]?.isComplete == true }
 
     /// Switches a channel to a release with one rename, so the switch is atomic.
     package func activate(
         _ channel: String, _ number: ReleaseNumber, manifest: Digest
     ) throws(StoreError) {
         let folder = "\(root)/\(channel)"
-        try point(to: "../trees/\(manifest)", at: "\(folder)/releases/\(number)")
+        try replaceSymlink(to: "../trees/\(manifest)", at: "\(folder)/releases/\(number)")
         try sync("\(folder)/releases")
-        try point(to: "releases/\(number)", at: "\(folder)/active")
+        try replaceSymlink(to: "releases/\(number)", at: "\(folder)/active")
         try sync(folder)
     }
 
     /// Stops serving a channel. If the link survives a crash, the next start removes it again.
     package func deactivate(_ channel: String) { unlink("\(root)/\(channel)/active") }
 
-    private func point(to target: String, at path: String) throws(StoreError) {
+    private func replaceSymlink(to target: String, at path: String) throws(StoreError) {
         let temporary = path + ".new"
         unlink(temporary)
         guard symlink(target, temporary) == 0, rename(temporary, path) == 0 else {
@@ -195,7 +200,7 @@ extension DiskShelf {
         folders.write("\(number)\n", to: path)
     }
 
-    func marked(_ channel: String, _ mark: RolloutMarker) -> ReleaseNumber? {
+    func readMarker(_ channel: String, _ mark: RolloutMarker) -> ReleaseNumber? {
         FileManager.default.contents(atPath: "\(root)/\(channel)/\(mark.rawValue)").flatMap {
             ReleaseNumber(String(decoding: $0.prefix(64), as: UTF8.self).prefix { $0 != "\n" })
         }
@@ -234,7 +239,7 @@ extension DiskShelf {
     /// Removes a channel's trees and release links, except the given ones.
     ///
     /// - Parameter sparesUnfinished: whether to keep partial trees, whose upload may be resumed.
-    package func collect(
+    package func prune(
         _ channel: String, keeping manifests: Set<Digest>, numbers: Set<ReleaseNumber>,
         sparesUnfinished: Bool = false
     ) {
@@ -242,11 +247,11 @@ extension DiskShelf {
             guard let number = ReleaseNumber(name), !numbers.contains(number) else { continue }
             unlink("\(root)/\(channel)/releases/\(name)")
         }
-        var isLess = false
+        var hasRemovedTrees = false
         for (manifest, tree) in trees where tree.channel == channel && !manifests.contains(manifest)
         {
             trees[manifest] = nil
-            isLess = true
+            hasRemovedTrees = true
             folders.remove(tree.path)
             folders.remove("\(root)/.manifests/\(manifest)")
         }
@@ -258,17 +263,17 @@ extension DiskShelf {
             }
             folders.remove("\(root)/\(channel)/trees/\(name)")
         }
-        guard isLess else { return }
-        index = [:]
-        files = [:]
-        for (manifest, tree) in trees.sorted(by: { $0.key < $1.key }) where tree.isWhole {
-            enter(manifest, tree)
+        guard hasRemovedTrees else { return }
+        chunksByHash = [:]
+        filesByHash = [:]
+        for (manifest, tree) in trees.sorted(by: { $0.key < $1.key }) where tree.isComplete {
+            register(manifest, tree)
         }
     }
 
     /// Deletes the partial download of a release.
     package func dropUnfinished(_ manifest: Digest) {
-        guard let tree = trees[manifest], !tree.isWhole else { return }
+        guard let tree = trees[manifest], !tree.isComplete else { return }
         trees[manifest] = nil
         folders.remove(tree.path)
         folders.remove("\(root)/.manifests/\(manifest)")
@@ -298,28 +303,28 @@ extension DiskShelf {
     package func scrub(
         _ manifest: Digest, from start: Int, budget: Int
     ) -> (next: Int?, damaged: [Int]) {
-        guard let tree = trees[manifest], tree.isWhole else { return (nil, []) }
-        var (place, bytes, damaged) = (start, 0, [Int]())
-        while place < tree.layout.chunks.count, bytes < budget {
+        guard let tree = trees[manifest], tree.isComplete else { return (nil, []) }
+        var (chunkIndex, bytes, damaged) = (start, 0, [Int]())
+        while chunkIndex < tree.layout.chunks.count, bytes < budget {
             // If the files cannot be opened now, the next call retries this chunk.
-            guard let isSound = isSound(tree, place) else { break }
-            bytes += Int(tree.layout.chunks[place].byteCount)
-            if !isSound {
-                tree.damaged.insert(place)
-                damaged.append(place)
+            guard let isIntact = isIntact(tree, chunkIndex) else { break }
+            bytes += Int(tree.layout.chunks[chunkIndex].byteCount)
+            if !isIntact {
+                tree.damaged.insert(chunkIndex)
+                damaged.append(chunkIndex)
             }
-            place += 1
+            chunkIndex += 1
         }
-        return (place < tree.layout.chunks.count ? place : nil, damaged)
+        return (chunkIndex < tree.layout.chunks.count ? chunkIndex : nil, damaged)
     }
 
     /// Whether every copy of a chunk in the tree matches its hash; nil if one cannot be read now.
-    func isSound(_ tree: Tree, _ place: Int) -> Bool? {
-        for position in tree.layout.positions[place] {
-            switch look(tree, position, chunk: tree.layout.chunks[place]) {
-            case .sound: continue
-            case .changed: return false
-            case .notNow: return nil
+    func isIntact(_ tree: Tree, _ chunkIndex: Int) -> Bool? {
+        for position in tree.layout.positions[chunkIndex] {
+            switch readChunk(tree, position, chunk: tree.layout.chunks[chunkIndex]) {
+            case .intact: continue
+            case .damaged: return false
+            case .unavailable: return nil
             }
         }
         return true
@@ -349,16 +354,18 @@ extension DiskShelf {
             var stored = StoredChannel()
             stored.active = active(name)
             stored.activeManifest = activeTree(name)
-            stored.manifests = Set(wholeTrees.filter { trees[$0]?.channel == name })
+            stored.manifests = Set(completeTrees.filter { trees[$0]?.channel == name })
             for manifest in stored.manifests {
                 guard let count = trees[manifest]?.suspects.count, count > 0 else { continue }
                 stored.damage[manifest] = ContentDamage(files: count)
             }
-            for marker in RolloutMarker.allCases { stored.markers[marker] = marked(name, marker) }
+            for marker in RolloutMarker.allCases {
+                stored.markers[marker] = readMarker(name, marker)
+            }
             channels[name] = stored
         }
         return channels
     }
 
-    package var wholeTrees: [Digest] { trees.filter(\.value.isWhole).keys.sorted() }
+    package var completeTrees: [Digest] { trees.filter(\.value.isComplete).keys.sorted() }
 }

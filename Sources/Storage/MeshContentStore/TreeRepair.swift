@@ -10,19 +10,19 @@ package import MeshStore
 /// Finds missing and modified files in the directory (tree) of a completely downloaded release, and
 /// repairs those that need no download.
 package struct TreeRepair {
-    private let shelf: DiskShelf
+    private let store: DiskContentStore
     private let manifest: Digest
-    private let tree: DiskShelf.Tree
+    private let tree: DiskContentStore.Tree
 
     /// Returns nil unless the tree is complete.
-    package init?(_ manifest: Digest, on shelf: DiskShelf) {
-        guard let tree = shelf.trees[manifest], tree.isWhole else { return nil }
-        (self.shelf, self.manifest, self.tree) = (shelf, manifest, tree)
+    package init?(_ manifest: Digest, on store: DiskContentStore) {
+        guard let tree = store.trees[manifest], tree.isComplete else { return nil }
+        (self.store, self.manifest, self.tree) = (store, manifest, tree)
     }
 
     /// The files that are missing, or have the wrong type or size. No content is read.
-    package var misshapenFiles: Set<Int> {
-        Set(tree.layout.manifest.files.indices.filter { !hasShape($0) })
+    package var filesWithWrongMetadata: Set<Int> {
+        Set(tree.layout.manifest.files.indices.filter { !hasExpectedMetadata($0) })
     }
 
     /// The number of files that must not be served.
@@ -33,27 +33,28 @@ package struct TreeRepair {
     ///
     /// - Returns: how many files were damaged before the repair.
     package func run(suspects: Set<Int>) -> Int {
-        let misshapen = misshapenFiles
-        tree.suspects = tree.suspects.union(suspects).union(misshapen).filter { !inspect($0) }
-        let found = tree.damagedFiles.union(misshapen)
-        tree.damaged = tree.damaged.filter { shelf.isSound(tree, $0) != true }
+        let mismatched = filesWithWrongMetadata
+        tree.suspects = tree.suspects.union(suspects).union(mismatched).filter { !inspect($0) }
+        let found = tree.damagedFiles.union(mismatched)
+        tree.damaged = tree.damaged.filter { store.isIntact(tree, $0) != true }
         var wanted: [Digest: Int] = [:]
-        for place in tree.damaged { wanted[tree.layout.chunks[place].id] = place }
-        for source in shelf.trees.values where source.isWhole && !wanted.isEmpty {
+        for chunkIndex in tree.damaged { wanted[tree.layout.chunks[chunkIndex].id] = chunkIndex }
+        for source in store.trees.values where source.isComplete && !wanted.isEmpty {
             for (chunk, positions) in zip(source.layout.chunks, source.layout.positions) {
-                guard let place = wanted[chunk.id] else { continue }
+                guard let chunkIndex = wanted[chunk.id] else { continue }
                 for position in positions {
-                    guard case .sound(let bytes) = shelf.look(source, position, chunk: chunk) else {
+                    guard case .intact(let bytes) = store.readChunk(source, position, chunk: chunk)
+                    else {
                         continue
                     }
                     // After a failed write the chunk stays damaged, and its download reports why.
-                    if shelf.write(manifest, place, bytes: bytes) { wanted[chunk.id] = nil }
+                    if store.write(manifest, chunkIndex, bytes: bytes) { wanted[chunk.id] = nil }
                     break
                 }
             }
         }
         for index in found {
-            DiskShelf.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
+            DiskContentStore.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
         }
         return found.count
     }
@@ -87,8 +88,8 @@ package struct TreeRepair {
         "\(tree.path)/\(tree.layout.manifest.files[index].path)"
     }
 
-    private func hasShape(_ index: Int) -> Bool {
-        DiskShelf.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
+    private func hasExpectedMetadata(_ index: Int) -> Bool {
+        DiskContentStore.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
     }
 
     /// Restores a file's type, size and mode, and marks its damaged chunks.
@@ -102,16 +103,16 @@ package struct TreeRepair {
         }
         // A missing or short file grows as its chunks arrive, so it is not filled with zeros now.
         let isLong = lstat(path, &status) == 0 && status.st_size > file.byteCount
-        if isLong || (file.chunks.isEmpty && !hasShape(index)) {
-            guard DiskShelf.makeFile(path, file.byteCount) else { return false }
+        if isLong || (file.chunks.isEmpty && !hasExpectedMetadata(index)) {
+            guard DiskContentStore.makeFile(path, file.byteCount) else { return false }
         }
-        DiskShelf.restoreMode(of: file, at: path)
+        DiskContentStore.restoreMode(of: file, at: path)
         var offset: UInt64 = 0
-        for (chunk, place) in zip(file.chunks, tree.layout.places[index]) {
-            switch DiskShelf.look(at: path, offset: offset, chunk: chunk) {
-            case .sound: break
-            case .changed: tree.damaged.insert(Int(place))
-            case .notNow: return false
+        for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[index]) {
+            switch DiskContentStore.readChunk(at: path, offset: offset, chunk: chunk) {
+            case .intact: break
+            case .damaged: tree.damaged.insert(Int(chunkIndex))
+            case .unavailable: return false
             }
             offset += UInt64(chunk.byteCount)
         }

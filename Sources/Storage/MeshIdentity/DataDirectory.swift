@@ -79,7 +79,7 @@ package struct DataDirectory: Sendable {
     /// Creates a node's keys and certificate from an enrolment ticket, without using the network.
     ///
     /// - Throws: `DirectoryError.unusable` if the directory already has a certificate or database.
-    package func join(_ ticket: TicketFile, isSealed: Bool = false) throws -> Certificate {
+    package func join(_ ticket: TicketFile, isEncrypted: Bool = false) throws -> Certificate {
         try FileManager.default.createDirectory(
             atPath: path, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
@@ -105,7 +105,7 @@ package struct DataDirectory: Sendable {
         try Self.write(ticket.root.encoded, to: file("root"), mode: 0o600)
         let seeds = ticket.seeds.joined(separator: "\n")
         try Self.write(Array(seeds.utf8), to: file("seeds"), mode: 0o600)
-        if isSealed { try write(sealing: .new) }
+        if isEncrypted { try write(encryption: .pending) }
         try Self.write(certificate.encoded, to: file("certificate"), mode: 0o600)
         return certificate
     }
@@ -120,7 +120,7 @@ package struct DataDirectory: Sendable {
         let certificate = try decoding("certificate") {
             try Certificate(
                 decoding: Self.read(file("certificate")), root: root,
-                mayLack: [.goodKey, .approval])
+                waiving: [.trustedKey, .approval])
         }
         let nodeKey = SigningKey(seed: try secret("node.key"), isGuarded: true)
         let linkKey = AgreementKey(secret: try secret("link.key"), isGuarded: true)
@@ -138,10 +138,10 @@ package struct DataDirectory: Sendable {
     /// Reads the root document, with its allowlist if that has been received.
     private func root() throws -> RootDocument {
         let root = try RootDocument(decoding: try Self.read(file("root")))
-        guard let name = root.honoursFile, FileManager.default.fileExists(atPath: file(name)),
-            let honours = try? Honours(decoding: try Self.read(file(name)))
+        guard let name = root.allowlistFile, FileManager.default.fileExists(atPath: file(name)),
+            let allowlist = try? Allowlist(decoding: try Self.read(file(name)))
         else { return root }
-        return try root.with(honours)
+        return try root.with(allowlist)
     }
 
     /// Stores a successor of the current root document.
@@ -150,11 +150,11 @@ package struct DataDirectory: Sendable {
     package func adopt(_ root: RootDocument) throws -> Bool {
         let old = try self.root()
         guard old.isSucceeded(by: root) else { return false }
-        if let name = root.honoursFile {
-            try Self.write(root.honours.encoded, to: file(name), mode: 0o600)
+        if let name = root.allowlistFile {
+            try Self.write(root.allowlist.encoded, to: file(name), mode: 0o600)
         }
         try Self.write(root.encoded, to: file("root"), mode: 0o600)
-        if let name = old.honoursFile, name != root.honoursFile { unlink(file(name)) }
+        if let name = old.allowlistFile, name != root.allowlistFile { unlink(file(name)) }
         return true
     }
 
@@ -189,7 +189,7 @@ package struct DataDirectory: Sendable {
     ///
     /// - Returns: false, without changing anything, if it is known, too old or not allowed.
     package func adopt(_ change: SecretDocument, root: RootDocument) throws -> Bool {
-        guard let next = try secrets(root).taking(change, root: root) else { return false }
+        guard let next = try secrets(root).applying(change, root: root) else { return false }
         try write(changes: next.changes.map(\.encoded))
         return true
     }
@@ -198,7 +198,7 @@ package struct DataDirectory: Sendable {
     ///
     /// - Returns: false, without changing anything, unless `approved` completes `own`.
     package func adopt(
-        _ approved: Certificate, instead own: Certificate
+        _ approved: Certificate, replacing own: Certificate
     ) throws -> Bool {
         guard approved.completes(own) else { return false }
         try Self.write(approved.encoded, to: file("certificate"), mode: 0o600)
@@ -236,12 +236,12 @@ package struct DataDirectory: Sendable {
     /// Reads a secret file, and refuses it if anyone but its owner has access.
     ///
     /// - Parameter isUserSupplied: lets root read another user's file, which an operator has named.
-    package static func readSecret(_ path: String, isBrought: Bool = false) throws -> [UInt8] {
-        try readSecret(path, forbidden: 0o077, isBrought: isBrought)
+    package static func readSecret(_ path: String, isUserSupplied: Bool = false) throws -> [UInt8] {
+        try readSecret(path, forbidden: 0o077, isUserSupplied: isUserSupplied)
     }
 
     private static func readSecret(
-        _ path: String, forbidden: mode_t, isBrought: Bool = false
+        _ path: String, forbidden: mode_t, isUserSupplied: Bool = false
     ) throws -> [UInt8] {
         // Checking and reading through one descriptor prevents the file from being swapped.
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
@@ -253,8 +253,8 @@ package struct DataDirectory: Sendable {
         guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             throw DirectoryError.unusable("\(path) is not a file")
         }
-        let isOfOther = status.st_uid != geteuid() && status.st_uid != 0
-        guard !isOfOther || (isBrought && geteuid() == 0) else {
+        let hasOtherOwner = status.st_uid != geteuid() && status.st_uid != 0
+        guard !hasOtherOwner || (isUserSupplied && geteuid() == 0) else {
             throw DirectoryError.unusable(
                 "\(path) is owned by another user (uid \(status.st_uid)); run as that user, or change the owner"
             )
@@ -333,7 +333,7 @@ package struct DataDirectory: Sendable {
     /// files.
     ///
     /// They may still traverse it, which a web server needs to reach published content.
-    package func keepToOwner() throws {
+    package func restrictToOwner() throws {
         var status = stat()
         guard stat(path, &status) == 0 else {
             throw DirectoryError.unusable("\(path): \(String(cString: strerror(errno)))")
@@ -379,13 +379,13 @@ package struct DataDirectory: Sendable {
     /// The kind of the file system that a path is on, as the kernel names it.
     package static func fileSystem(of path: String) -> String {
         let mounts = FileManager.default.contents(atPath: "/proc/self/mounts") ?? Data()
-        let whole = URL(fileURLWithPath: path).resolvingSymlinksInPath().path + "/"
+        let resolved = URL(fileURLWithPath: path).resolvingSymlinksInPath().path + "/"
         var best: (point: String, kind: String) = ("", "")
         for line in String(decoding: mounts, as: UTF8.self).split(separator: "\n") {
             let fields = line.split(separator: " ").map(String.init)
             guard fields.count > 2 else { continue }
             let point = fields[1].hasSuffix("/") ? fields[1] : fields[1] + "/"
-            if whole.hasPrefix(point), point.count >= best.point.count {
+            if resolved.hasPrefix(point), point.count >= best.point.count {
                 best = (point, fields[2])
             }
         }

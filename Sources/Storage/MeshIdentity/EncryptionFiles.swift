@@ -6,51 +6,51 @@ package import MeshCore
 
 /// Whether a directory's records are encrypted at rest, and which servers hold the key in escrow.
 extension DataDirectory {
-    package enum Sealing: Hashable, Sendable {
+    package enum Encryption: Hashable, Sendable {
         /// The records are not encrypted.
         case none
         /// Encryption was requested, but no key or records exist yet.
-        case new
+        case pending
         /// The records are encrypted under the key with this ID.
-        case under(Digest)
+        case enabled(Digest)
     }
 
     /// Beyond this many addresses of escrow servers, the oldest is dropped.
-    package static let keepersMax = 16
+    package static let escrowAddressesMax = 16
 
-    private var sealingFile: String { path + "/sealed" }
-    private var keepersFile: String { path + "/keepers" }
+    private var encryptionFile: String { path + "/sealed" }
+    private var escrowFile: String { path + "/keepers" }
 
-    package func sealing() throws -> Sealing {
-        guard let text = try text(of: sealingFile) else { return .none }
-        if text == "new" { return .new }
-        guard let name = Hex.decode(text).flatMap({ Digest($0) }) else {
-            throw DirectoryError.unusable("\(sealingFile) is corrupt: it contains no key ID")
+    package func encryption() throws -> Encryption {
+        guard let text = try text(of: encryptionFile) else { return .none }
+        if text == "new" { return .pending }
+        guard let keyID = Hex.decode(text).flatMap({ Digest($0) }) else {
+            throw DirectoryError.unusable("\(encryptionFile) is corrupt: it contains no key ID")
         }
-        return .under(name)
+        return .enabled(keyID)
     }
 
-    package func write(sealing: Sealing) throws {
+    package func write(encryption: Encryption) throws {
         let text: String
-        switch sealing {
+        switch encryption {
         case .none: preconditionFailure("encryption cannot be turned off")
-        case .new: text = "new"
-        case .under(let name): text = "\(name)"
+        case .pending: text = "new"
+        case .enabled(let keyID): text = "\(keyID)"
         }
-        try Self.write(Array((text + "\n").utf8), to: sealingFile, mode: 0o600)
+        try Self.write(Array((text + "\n").utf8), to: encryptionFile, mode: 0o600)
     }
 
     /// The last known addresses of the servers that hold the key in escrow.
-    package func keepers() -> [Address] {
-        let text = (try? text(of: keepersFile)) ?? nil
+    package func escrowAddresses() -> [Address] {
+        let text = (try? text(of: escrowFile)) ?? nil
         return (text ?? "").split(separator: "\n").compactMap { Address(String($0)) }
     }
 
-    package func note(keeperAt address: Address) throws {
-        let others = keepers().filter { $0 != address }
-        let all = (others + [address]).suffix(Self.keepersMax)
+    package func remember(escrowAt address: Address) throws {
+        let others = escrowAddresses().filter { $0 != address }
+        let all = (others + [address]).suffix(Self.escrowAddressesMax)
         let text = all.map { "\($0)\n" }.joined()
-        try Self.write(Array(text.utf8), to: keepersFile, mode: 0o600)
+        try Self.write(Array(text.utf8), to: escrowFile, mode: 0o600)
     }
 
     private func text(of file: String) throws -> String? {

@@ -48,7 +48,7 @@ struct ChangeCapture {
     }
 
     private func rows(of key: String, at site: String, in db: Database) throws -> [IndexedRow] {
-        let fields: [IndexDefinition.Field] = tables.extraction.fields
+        let fields: [IndexDefinition.Field] = tables.extractor.fields
         let found: [(id: Int64, row: IndexedRow)] = try db.rows(
             "SELECT \(Self.columns(of: fields)), id FROM \(tables.rows) WHERE key = ? AND site = ?",
             .text(key), .text(site)
@@ -59,7 +59,7 @@ struct ChangeCapture {
     /// Adds a row's list elements and searchable text from the other tables.
     private func completing(_ row: IndexedRow, id: SQLValue, in db: Database) throws -> IndexedRow {
         var row: IndexedRow = row
-        let fields: [IndexDefinition.Field] = tables.extraction.fields
+        let fields: [IndexDefinition.Field] = tables.extractor.fields
         try db.each("SELECT f, s, field FROM \(tables.members) WHERE doc = ?", list: [id]) {
             member in
             let number = Int(clamping: member.int(2))
@@ -67,7 +67,7 @@ struct ChangeCapture {
             row.fields[fields[number].path]?.members.append(try member.cell(at: 0))
             return true
         }
-        for (number, list) in tables.extraction.lists.enumerated() {
+        for (number, list) in tables.extractor.lists.enumerated() {
             row.lists[list.path] = try db.rows(
                 "SELECT \(Self.columns(of: list.fields)) FROM \(tables.elements(number)) WHERE doc = ?",
                 id

@@ -78,7 +78,7 @@ struct ConditionSQL {
     }
 
     /// A field that holds a list matches if one of its values does.
-    private func field(_ path: FieldPath, _ test: Test, bind: inout Bindings) -> String {
+    private func field(_ path: FieldPath, _ test: FieldTest, bind: inout Bindings) -> String {
         guard let column = tables.column(of: path, in: row) else { return "0" }
         let own = sql(test, column, bind: &bind)
         guard let number = column.number, statistics[path, .list] > 0,
@@ -90,7 +90,9 @@ struct ConditionSQL {
         return "(\(own) OR \(hasChild(in: tables.members, alias: "m", where: inner)))"
     }
 
-    private func sql(_ test: Test, _ column: IndexTables.Column, bind: inout Bindings) -> String {
+    private func sql(_ test: FieldTest, _ column: IndexTables.Column, bind: inout Bindings)
+        -> String
+    {
         let value = column.value
         switch test {
         case .equals, .among: return among(test.operands, column, bind: &bind)
@@ -128,25 +130,28 @@ struct ConditionSQL {
         let cells = operands.map { Cell($0, as: column.field.kind) }
         var terms = cells.contains { $0.shape == .null } ? [column.isNull(.null, .invalid)] : []
         let values = cells.map(\.value).filter { $0 != .null }
-        var allPlaces: [String] = []
+        var allPlaceholders: [String] = []
         for isBool in [false, true] {
-            let places = values.filter { $0.isBool == isBool }.map { bind.add($0) }
-            guard !places.isEmpty else { continue }
-            allPlaces += places
+            let placeholders = values.filter { $0.isBool == isBool }.map { bind.add($0) }
+            guard !placeholders.isEmpty else { continue }
+            allPlaceholders += placeholders
             let test =
-                places.count == 1 ? "= \(places[0])" : "IN (\(places.joined(separator: ", ")))"
+                placeholders.count == 1
+                ? "= \(placeholders[0])" : "IN (\(placeholders.joined(separator: ", ")))"
             let type = isBool ? " AND \(column.has(.boolean))" : noBooleans(column)
             terms.append("\(column.value) \(test)\(type)")
         }
         let exact = terms.isEmpty ? "0" : "(\(terms.joined(separator: " OR ")))"
         if terms.count < 2 || cells.contains(where: { $0.shape == .null }) { return exact }
         // Unlike `OR`, one `IN` lets SQLite use the later columns of a composite index.
-        return "(\(exact) IS TRUE AND \(column.value) IN (\(allPlaces.joined(separator: ", "))))"
+        return
+            "(\(exact) IS TRUE AND \(column.value) IN (\(allPlaceholders.joined(separator: ", "))))"
     }
 
     /// Numbers are compared only with numbers, and text with text. All text sorts after numbers.
     private func range(
-        _ column: IndexTables.Column, _ order: Test.Order, operand: Scalar, bind: inout Bindings
+        _ column: IndexTables.Column, _ order: FieldTest.Comparison, operand: Scalar,
+        bind: inout Bindings
     ) -> String {
         let operand = Cell(operand, as: column.field.kind).value
         guard operand.isNumber || operand.isText else { return "0" }
@@ -205,7 +210,7 @@ extension IndexTables.Column {
     }
 }
 
-extension Test.Order {
+extension FieldTest.Comparison {
     fileprivate var sign: String {
         switch self {
         case .less: "<"

@@ -12,16 +12,16 @@ package import MeshStore
 package final class FieldIndex: Sendable {
     let store: StoreReader
     package let follower: IndexFollower
-    package let turns = InsightTurns()
+    package let sqlScheduler = SQLScheduler()
     /// All scans share this thread, so that they occupy one core and none of the store's readers.
-    let scanThread: Readers = Readers(count: 1)
+    let scanThread: ReaderPool = ReaderPool(count: 1)
     let scans = PausedScans()
 
     /// - Parameter path: nil keeps the index in memory.
     package init(of store: StoreReader, path: String?, observer: (any IndexObserver)? = nil) {
         self.store = store
         follower = IndexFollower(of: store, path: path, observer: observer) {
-            store.purging.hasOutrun($0)
+            store.purging.isBeforeHorizon($0)
         }
     }
 

@@ -24,13 +24,13 @@ package struct IndexIncomplete: Error, Sendable {
 /// failure here harms no record: a lost or corrupt file is rebuilt.
 package final class IndexFollower: Sendable {
     /// The number of records per transaction.
-    private static let pageCount = 500
+    private static let batchSize = 500
     /// The saved position may lag for this many calls of `maintain`.
     private static let unsavedStepsMax = 600
 
     struct NamespaceIndex {
         let tables: IndexTables
-        var isWhole: Bool
+        var isComplete: Bool
         var count = 0
         let composites = CompositeIndexes()
     }
@@ -58,7 +58,7 @@ package final class IndexFollower: Sendable {
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     /// Serialises all changes to the index.
-    private let work = DispatchQueue(label: "mesh.index")
+    private let queue = DispatchQueue(label: "mesh.index")
     private let state = Mutex(State())
     private let vacuum = Mutex(IndexVacuum())
 
@@ -88,16 +88,16 @@ package final class IndexFollower: Sendable {
         }
         // Only a change has to queue behind the indexing of other namespaces.
         if !isCurrent(state.withLock { $0.indexes[namespace] }) {
-            try work.sync { try self.begin(namespace, definition, audience: audience) }
+            try queue.sync { try self.startBuild(namespace, definition, audience: audience) }
         }
         return isCurrent
     }
 
     /// Returns the complete tables of a namespace, waiting up to `timeout` while they are built.
     func index(
-        _ namespace: String, _ patience: Duration = .seconds(1)
+        _ namespace: String, _ timeout: Duration = .seconds(1)
     ) throws -> (NamespaceIndex, DatabasePool) {
-        let end: DispatchTime = .now() + patience / Duration.seconds(1)
+        let deadline: DispatchTime = .now() + timeout / Duration.seconds(1)
         let isCurrent: (NamespaceIndex?) -> Bool = try require(namespace)
         while true {
             let (index, database, progress) = state.withLock {
@@ -106,8 +106,8 @@ package final class IndexFollower: Sendable {
             guard let index, let database, isCurrent(index) else {
                 throw IndexIncomplete(namespace: namespace, count: 0)
             }
-            if index.isWhole { return (index, database) }
-            guard progress.wait(timeout: end) == .success else {
+            if index.isComplete { return (index, database) }
+            guard progress.wait(timeout: deadline) == .success else {
                 throw IndexIncomplete(namespace: namespace, count: index.count)
             }
             // Each waiter wakes the next.
@@ -122,7 +122,7 @@ package final class IndexFollower: Sendable {
         }
         if isUsed, epoch != store.epoch { discard() }
         guard isUsed, position < store.lastPosition, !skipUnrelated() else { return }
-        try work.sync { try self.follow() }
+        try queue.sync { try self.follow() }
     }
 
     /// Moves to the end of the feed without I/O, if no indexed namespace has changed on the way.
@@ -140,7 +140,8 @@ package final class IndexFollower: Sendable {
     }
 
     /// Opens the database, and creates or replaces a namespace's tables unless they are current.
-    private func begin(_ namespace: String, _ definition: IndexDefinition, audience: String) throws
+    private func startBuild(_ namespace: String, _ definition: IndexDefinition, audience: String)
+        throws
     {
         let database = try open()
         let known = state.withLock { $0.indexes[namespace] }
@@ -154,7 +155,7 @@ package final class IndexFollower: Sendable {
         let scopes = try store.scopes().filter {
             $0.namespace == namespace && IndexTables.audience(of: $0) == audience
         }
-        let tables = try database.change { db in
+        let tables = try database.write { db in
             if let known { try known.tables.drop(db) }
             try db.run(
                 "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
@@ -164,46 +165,46 @@ package final class IndexFollower: Sendable {
             return tables
         }
         if state.withLock({ $0.indexes.isEmpty }) {
-            try database.change {
+            try database.write {
                 try IndexCheckpoint.save(position, of: epoch, from: store, in: $0)
             }
             state.withLock {
                 ($0.position, $0.savedPosition, $0.epoch) = (position, position, epoch)
             }
         }
-        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: false) }
-        work.async { self.fill(namespace, tables, scopes: scopes[...], after: nil) }
+        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isComplete: false) }
+        queue.async { self.backfill(namespace, tables, scopes: scopes[...], after: nil) }
     }
 
     /// Indexes one batch of existing records and queues the next, so other work can run in between.
-    private func fill(
+    private func backfill(
         _ namespace: String, _ tables: IndexTables, scopes: ArraySlice<Scope>, after: RecordKey?
     ) {
         let isWanted = state.withLock { $0.indexes[namespace]?.tables.number == tables.number }
         guard isWanted, let database = state.withLock({ $0.database }) else { return }
         do {
             guard let scope = scopes.first else {
-                try database.change { db in
+                try database.write { db in
                     try db.run(
                         "UPDATE namespace SET whole = 1 WHERE number = ?", .int(tables.number))
                     // Without statistics, SQLite's planner chooses the wrong index.
                     try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
                 }
-                state.withLock { $0.indexes[namespace]?.isWhole = true }
+                state.withLock { $0.indexes[namespace]?.isComplete = true }
                 observer?.indexReplaced(namespace)
-                return tellProgress()
+                return wakeWaiters()
             }
-            let page = try store.list(scope, after: after, limit: Self.pageCount)
-            try database.change { db in
+            let page = try store.list(scope, after: after, limit: Self.batchSize)
+            try database.write { db in
                 var writer = IndexWriter(tables, db)
-                for one in page { try writer.put(one, of: one.key, in: scope) }
+                for record in page { try writer.put(record, of: record.key, in: scope) }
                 try writer.finish()
                 try IndexCheckpoint.noteRead(from: store, in: db)
             }
             state.withLock { $0.indexes[namespace]?.count += page.count }
-            let isLast = page.count < Self.pageCount
-            work.async {
-                self.fill(
+            let isLast = page.count < Self.batchSize
+            queue.async {
+                self.backfill(
                     namespace, tables, scopes: isLast ? scopes.dropFirst() : scopes,
                     after: isLast ? nil : page.last?.key)
             }
@@ -211,14 +212,14 @@ package final class IndexFollower: Sendable {
             // The next query restarts the build.
             state.withLock { $0.indexes[namespace] = nil }
             store.report(operation: "build a query index", error: error)
-            do { try database.change(tables.delete) } catch {
+            do { try database.write(tables.delete) } catch {
                 store.report(operation: "drop an unfinished query index", error: error)
             }
-            tellProgress()
+            wakeWaiters()
         }
     }
 
-    private func tellProgress() {
+    private func wakeWaiters() {
         state.withLock { exchange(&$0.progress, with: DispatchSemaphore(value: 0)) }.signal()
     }
 
@@ -228,7 +229,7 @@ package final class IndexFollower: Sendable {
         while !skipUnrelated() {
             let (position, epoch, indexes) = state.withLock { ($0.position, $0.epoch, $0.indexes) }
             guard position < target, !indexes.isEmpty else { return }
-            let page = try store.changes(after: position, limit: Self.pageCount) {
+            let page = try store.changes(after: position, limit: Self.batchSize) {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
@@ -236,7 +237,7 @@ package final class IndexFollower: Sendable {
             // would keep. Those changes are applied and reported once more.
             let reached = page.position == position ? target : min(page.position, target)
             var captures: [ChangeCapture] = []
-            try database.change { db in
+            try database.write { db in
                 for (name, changes) in Dictionary(grouping: page.changes, by: \.scope.namespace) {
                     guard let tables = indexes[name]?.tables else { continue }
                     var writer = IndexWriter(tables, db)
@@ -261,7 +262,7 @@ package final class IndexFollower: Sendable {
 
     /// Adds a composite index in the background. Queries work without it.
     func build(_ key: IndexKey, in namespace: String, for composites: CompositeIndexes) {
-        work.async { [self] in
+        queue.async { [self] in
             let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
             guard let index, let database, index.composites === composites else { return }
             do { try composites.build(key, in: database) } catch {
@@ -271,14 +272,14 @@ package final class IndexFollower: Sendable {
     }
 
     /// Waits for the work that is queued now.
-    package func settle() { work.sync {} }
+    package func drain() { queue.sync {} }
 
     // MARK: Rebuilding
 
     /// Runs `body` while nothing else changes the index; nil if there is no index database.
     @discardableResult
     func pausingUpdates<T>(_ body: (DatabasePool) throws -> T) throws -> T? {
-        try work.sync {
+        try queue.sync {
             let isOpen = state.withLock { $0.database != nil }
             guard isOpen || path.map({ access($0, F_OK) }) == 0 else { return nil }
             return try body(try open())
@@ -291,9 +292,9 @@ package final class IndexFollower: Sendable {
 
     /// Switches to complete and current tables. Call within `pausingUpdates`.
     func serve(_ namespace: String, from tables: IndexTables) {
-        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: true) }
+        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isComplete: true) }
         observer?.indexReplaced(namespace)
-        tellProgress()
+        wakeWaiters()
     }
 
     // MARK: The database
@@ -316,7 +317,7 @@ package final class IndexFollower: Sendable {
         // A restart would read the skipped changes, or rebuild if the feed has forgotten them.
         if saved < position, steps >= Self.unsavedStepsMax || hasMissedPurge(saved) {
             // After a failure the older position stays valid, and the next call tries again.
-            try? work.sync { try savePosition() }
+            try? queue.sync { try savePosition() }
         }
         // A busy reader or a full disk only postpones it.
         try? database.withWriter { db in try vacuum.withLock { try $0.step(db) } }
@@ -324,7 +325,7 @@ package final class IndexFollower: Sendable {
 
     private func savePosition() throws {
         let (database, position, epoch) = state.withLock { ($0.database, $0.position, $0.epoch) }
-        try database?.change { try IndexCheckpoint.save(position, of: epoch, from: store, in: $0) }
+        try database?.write { try IndexCheckpoint.save(position, of: epoch, from: store, in: $0) }
         state.withLock { ($0.savedPosition, $0.stepsSinceSave) = (position, 0) }
     }
 
@@ -339,7 +340,7 @@ package final class IndexFollower: Sendable {
         if let known = state.withLock({ $0.database }) { return known }
         do { return try load() } catch {
             guard let path, !isOutage(error) else { throw error }
-            for end in ["", "-wal", "-shm"] { unlink(path + end) }
+            for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
             return try load()
         }
     }
@@ -356,7 +357,7 @@ package final class IndexFollower: Sendable {
         let database = try DatabasePool(
             path: path ?? Database.inMemory, readerCount: path == nil ? 0 : 2, options: options)
         let epoch = store.epoch
-        let (position, indexes) = try database.change {
+        let (position, indexes) = try database.write {
             db -> (FeedPosition, [String: NamespaceIndex]) in
             if try db.integer("PRAGMA user_version") != Self.format {
                 guard try !db.tableExists("namespace") else { throw Outdated() }
@@ -372,7 +373,7 @@ package final class IndexFollower: Sendable {
             try Self.drop("WHERE whole = 0", db)
             var indexes: [String: NamespaceIndex] = [:]
             for (name, tables) in try Self.catalogue("WHERE whole = 1", db) {
-                indexes[name] = NamespaceIndex(tables: tables, isWhole: true)
+                indexes[name] = NamespaceIndex(tables: tables, isComplete: true)
             }
             return (position, indexes)
         }
@@ -383,32 +384,34 @@ package final class IndexFollower: Sendable {
         return database
     }
 
-    private static func catalogue(_ which: String, _ db: Database) throws -> [(String, IndexTables)]
-    {
-        try db.rows("SELECT name, number, definition, audience FROM namespace \(which)") { row in
+    private static func catalogue(_ whereClause: String, _ db: Database) throws -> [(
+        String, IndexTables
+    )] {
+        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
+            row in
             let definition = try IndexDefinition(decoding: row.bytes(2))
             return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
         }
     }
 
-    static func drop(_ which: String, _ db: Database) throws {
-        for (_, tables) in try catalogue(which, db) { try tables.drop(db) }
-        try db.execute(sql: "DELETE FROM namespace \(which)")
+    static func drop(_ whereClause: String, _ db: Database) throws {
+        for (_, tables) in try catalogue(whereClause, db) { try tables.drop(db) }
+        try db.execute(sql: "DELETE FROM namespace \(whereClause)")
     }
 
     /// Deletes the index, because it is corrupt or the feed cannot bring it up to date. The next
     /// query rebuilds it.
-    func discard() { work.sync { deleteDatabase() } }
+    func discard() { queue.sync { deleteDatabase() } }
 
     private func deleteDatabase() {
         closeDatabase()
-        defer { tellProgress() }
+        defer { wakeWaiters() }
         guard let path else { return }
-        for end in ["", "-wal", "-shm"] { unlink(path + end) }
+        for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
     }
 
     /// Stops any build, and leaves the files for another follower.
-    func close() { work.sync { closeDatabase() } }
+    func close() { queue.sync { closeDatabase() } }
 
     /// Aborts the running statement, such as the drop of a large table.
     func interrupt() { state.withLock { $0.database?.interrupt() } }

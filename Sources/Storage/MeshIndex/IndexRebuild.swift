@@ -57,13 +57,13 @@ package struct IndexRebuild {
         }
         try index.pausingUpdates { current in
             guard current === database else { return }
-            try current.change(unused.delete)
+            try current.write(unused.delete)
         }
     }
 
     /// The tables are listed as incomplete, so the next start drops them after a crash.
     private func create(like old: IndexTables, _ database: DatabasePool) throws -> IndexTables {
-        try database.change { db in
+        try database.write { db in
             // An outage may have interrupted an earlier rebuild.
             try IndexFollower.drop("WHERE name LIKE '% rebuild%'", db)
             try db.run(
@@ -84,7 +84,7 @@ package struct IndexRebuild {
             let isDone = try index.pausingUpdates { current in
                 guard current === database, index.tables(serving: namespace)?.number == old.number
                 else { return false }
-                try current.change { db in
+                try current.write { db in
                     try body(db)
                     try IndexCheckpoint.noteRead(from: store, in: db)
                 }

@@ -22,7 +22,7 @@ package struct IndexScrub: Sendable {
     package func run() async throws -> ErasureMarks {
         let marks: ErasureMarks = try index.store.erasureMarks()
         do {
-            let done: ErasureMarks = try index.pausingUpdates { try $0.change(Self.load) } ?? marks
+            let done: ErasureMarks = try index.pausingUpdates { try $0.write(Self.load) } ?? marks
             for (namespace, mark) in marks where done[namespace] != mark {
                 try await IndexRebuild(of: namespace, in: index).run()
                 try save([namespace: mark])
@@ -44,7 +44,7 @@ package struct IndexScrub: Sendable {
     }
 
     private func save(_ marks: ErasureMarks) throws {
-        try index.pausingUpdates { database in try database.change { try Self.save(marks, in: $0) }
+        try index.pausingUpdates { database in try database.write { try Self.save(marks, in: $0) }
         }
     }
 

@@ -22,13 +22,13 @@ struct IndexTables: Sendable {
     let definition: IndexDefinition
     /// The audience whose records are indexed, as `audience(of:)` encodes it.
     let audience: String
-    let extraction: Extraction
+    let extractor: FieldExtractor
 
     init(number: Int64, _ definition: IndexDefinition, audience: String) {
         self.number = number
         self.definition = definition
         self.audience = audience
-        extraction = Extraction(definition)
+        extractor = FieldExtractor(definition)
     }
 
     /// One row for each record, and for each entry of a log.
@@ -43,7 +43,7 @@ struct IndexTables: Sendable {
     var shapes: String { "n\(number)" }
 
     var allFields: [IndexDefinition.Field] {
-        extraction.fields + extraction.lists.flatMap(\.fields)
+        extractor.fields + extractor.lists.flatMap(\.fields)
     }
     var isPerSite: Bool { audience == Self.perSite }
 
@@ -54,7 +54,7 @@ struct IndexTables: Sendable {
         if case .site = scope.audience { perSite } else { "@\(scope.audience)" }
     }
 
-    func list(_ path: [String]?) -> Int? { extraction.lists.firstIndex { $0.path == path } }
+    func list(_ path: [String]?) -> Int? { extractor.lists.firstIndex { $0.path == path } }
 
     /// - Parameter table: the alias of `rows`, or of `elements` for a path with `[]`.
     func column(of path: FieldPath, in table: String) -> Column? {
@@ -63,7 +63,7 @@ struct IndexTables: Sendable {
             return Column(
                 value: "\(table).\(name)", shape: "0", field: .init(path, .text), number: nil)
         }
-        let fields = list(path.list).map { extraction.lists[$0].fields } ?? extraction.fields
+        let fields = list(path.list).map { extractor.lists[$0].fields } ?? extractor.fields
         return fields.firstIndex { $0.path == path }.map {
             Column(
                 value: "\(table).f\($0)", shape: "\(table).s\($0)", field: fields[$0], number: $0)
@@ -73,7 +73,7 @@ struct IndexTables: Sendable {
     /// The value column in `rows`; nil for a path with `[]`.
     func columnName(of path: FieldPath) -> String? {
         if path == .key || path == .site { return path == .key ? "key" : "site" }
-        return extraction.fields.firstIndex { $0.path == path }.map { "f\($0)" }
+        return extractor.fields.firstIndex { $0.path == path }.map { "f\($0)" }
     }
 
     /// The index that `create` makes over all rows, by a column and then by key, site and entry.
@@ -90,7 +90,7 @@ struct IndexTables: Sendable {
         var statements = [
             """
             CREATE TABLE \(rows)(id INTEGER PRIMARY KEY, key TEXT NOT NULL, site TEXT NOT NULL,
-                entry INTEGER NOT NULL, \(columns(extraction.fields)), counted)
+                entry INTEGER NOT NULL, \(columns(extractor.fields)), counted)
             """,
             "CREATE UNIQUE INDEX \(rows)_key ON \(rows)(key, site, entry)",
             "CREATE TABLE \(members)(doc INTEGER, field INTEGER, f \(collate), s)",
@@ -99,14 +99,14 @@ struct IndexTables: Sendable {
             "CREATE TABLE \(shapes)(field, shape, count, PRIMARY KEY(field, shape)) WITHOUT ROWID",
         ]
         if isPerSite { statements.append("CREATE INDEX \(rows)_site ON \(rows)(site, key, entry)") }
-        for field in extraction.fields.indices {
+        for field in extractor.fields.indices {
             // The columns follow the sort order of a page, so a page reads only its own rows. Few
             // records have field 0, `_value`, so its index is partial.
             let filter = field == 0 ? "WHERE f0 IS NOT NULL" : ""
             statements.append(
                 "CREATE INDEX \(rows)_f\(field) ON \(rows)(f\(field), key, site, entry) \(filter)")
         }
-        for (index, list) in extraction.lists.enumerated() {
+        for (index, list) in extractor.lists.enumerated() {
             let (table, values) = (elements(index), list.fields.indices.map { "f\($0)" })
             statements.append("CREATE TABLE \(table)(doc INTEGER, \(columns(list.fields)))")
             statements.append("CREATE INDEX \(table)_doc ON \(table)(doc)")
@@ -117,7 +117,7 @@ struct IndexTables: Sendable {
             }
         }
         if !definition.texts.isEmpty {
-            let all = textColumns + [TextSearch.options(for: definition.parts)]
+            let all = textColumns + [TextSearch.options(for: definition.tokenizer)]
             statements.append(
                 "CREATE VIRTUAL TABLE \(texts) USING fts5(\(all.joined(separator: ", ")))")
         }
@@ -127,7 +127,7 @@ struct IndexTables: Sendable {
     var textColumns: [String] { definition.texts.indices.map { "w\($0)" } }
 
     func drop(_ db: Database) throws {
-        for table in [rows, members, texts, shapes] + extraction.lists.indices.map(elements) {
+        for table in [rows, members, texts, shapes] + extractor.lists.indices.map(elements) {
             try db.execute(sql: "DROP TABLE IF EXISTS \(table)")
         }
     }

@@ -26,20 +26,20 @@ struct IndexWriter {
     /// Replaces the rows of a key; nil removes them. Scopes of earlier policies are ignored.
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
-        let identity: [SQLValue] = Self.identity(of: key, in: scope)
-        try remove(identity)
+        let rowKey: [SQLValue] = Self.rowKey(of: key, in: scope)
+        try remove(rowKey)
         for (entry, version) in (state?.listed ?? []).enumerated() {
             try add(
-                tables.extraction.extract(version.record.body), identity + [.int(Int64(entry))])
+                tables.extractor.extract(version.record.body), rowKey + [.int(Int64(entry))])
         }
     }
 
     /// Adds a row that the tables do not have yet.
-    mutating func add(_ extract: Extract, of name: KeyName, entry: Int) throws {
-        try add(extract, Self.identity(of: name.key, in: name.scope) + [.int(Int64(entry))])
+    mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
+        try add(extract, Self.rowKey(of: name.key, in: name.scope) + [.int(Int64(entry))])
     }
 
-    private static func identity(of key: RecordKey, in scope: Scope) -> [SQLValue] {
+    private static func rowKey(of key: RecordKey, in scope: Scope) -> [SQLValue] {
         let site = if case .site(let name) = scope.audience { name } else { "" }
         return [.text("\(key)"), .text(site)]
     }
@@ -55,9 +55,9 @@ struct IndexWriter {
         }
     }
 
-    private mutating func remove(_ identity: [SQLValue]) throws {
+    private mutating func remove(_ rowKey: [SQLValue]) throws {
         let rows = try db.rows(
-            "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?", list: identity
+            "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?", list: rowKey
         ) { (id: $0.value(0), counted: $0.bytes(1)) }
         for row in rows {
             let id: [SQLValue] = [row.id]
@@ -66,7 +66,7 @@ struct IndexWriter {
                 changes[Tally(field: field, shape: shape), default: 0] -= 1
             }
             try run("DELETE FROM \(tables.rows) WHERE id = ?", id)
-            for table in [tables.members] + tables.extraction.lists.indices.map(tables.elements) {
+            for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
                 try run("DELETE FROM \(table) WHERE doc = ?", id)
             }
             if !tables.definition.texts.isEmpty {
@@ -75,12 +75,12 @@ struct IndexWriter {
         }
     }
 
-    private mutating func add(_ extract: Extract, _ identity: [SQLValue]) throws {
-        let tallies = Self.tallies(of: extract, tables.extraction)
+    private mutating func add(_ extract: ExtractedFields, _ rowKey: [SQLValue]) throws {
+        let tallies = Self.tallies(of: extract, tables.extractor)
         for tally in tallies { changes[tally, default: 0] += 1 }
         let counted: [UInt8] = tallies.flatMap { [$0.field, $0.shape] }
         let last: SQLValue = counted.isEmpty ? .null : .bytes(counted)
-        try insert(tables.rows, [.null] + identity + extract.fields.flatMap(Self.columns) + [last])
+        try insert(tables.rows, [.null] + rowKey + extract.fields.flatMap(Self.columns) + [last])
         let id = SQLValue.int(db.lastInsertedRowID)
         for (field, cell) in extract.members {
             try insert(tables.members, [id, .int(Int64(field))] + Self.columns(cell))
@@ -91,13 +91,17 @@ struct IndexWriter {
             }
         }
         guard !extract.texts.isEmpty else { return }
-        let texts = try extract.texts.map { try TextSearch.indexed($0, tables.definition.parts) }
+        let texts = try extract.texts.map {
+            try TextSearch.indexed($0, tables.definition.tokenizer)
+        }
         try insert(
             "\(tables.texts)(rowid, \(tables.textColumns.joined(separator: ", ")))",
             [id] + texts.map { SQLValue.text($0) })
     }
 
-    private static func tallies(of extract: Extract, _ extraction: Extraction) -> Set<Tally> {
+    private static func tallies(of extract: ExtractedFields, _ extractor: FieldExtractor) -> Set<
+        Tally
+    > {
         var tallies: Set<Tally> = []
         func count(_ cell: Cell, _ field: Int) {
             guard cell.shape.isCounted else { return }
@@ -106,7 +110,7 @@ struct IndexWriter {
         for (field, cell) in extract.fields.enumerated() { count(cell, field) }
         for (field, cell) in extract.members { count(cell, field) }
         var first = extract.fields.count
-        for (list, elements) in zip(extraction.lists, extract.elements) {
+        for (list, elements) in zip(extractor.lists, extract.elements) {
             for cells in elements {
                 for (field, cell) in cells.enumerated() { count(cell, first + field) }
             }

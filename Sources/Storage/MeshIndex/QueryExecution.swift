@@ -9,12 +9,12 @@ extension FieldIndex {
     /// Runs a query against the index. This blocks on disk I/O.
     ///
     /// - Parameter timeout: how long to wait for an index that is being built.
-    package func answer(
-        _ query: Query, patience: Duration = .seconds(1)
-    ) throws -> QueryAnswer {
+    package func execute(
+        _ query: Query, timeout: Duration = .seconds(1)
+    ) throws -> ResultPage {
         var query = query
         if query.text.map({ TextSearch.words(of: $0).isEmpty }) ?? false { query.text = nil }
-        return try explainingErrors(in: query.namespace) { try find(query, patience) }
+        return try translatingErrors(in: query.namespace) { try find(query, timeout) }
     }
 
     /// Runs a query that permits a scan: from an index if one fits, and otherwise for one time
@@ -22,37 +22,37 @@ extension FieldIndex {
     ///
     /// - Parameter mayUseIndex: false if the caller may read only some keys, because the
     ///   warnings of an index describe all records.
-    package func scan(_ query: Query, mayUseIndex: Bool) async throws -> QueryAnswer {
+    package func scan(_ query: Query, mayUseIndex: Bool) async throws -> ResultPage {
         guard query.join == nil, query.facets.isEmpty else {
-            throw QueryRefusal("facets and joins need an index, and cannot be combined with scan")
+            throw QueryError("facets and joins need an index, and cannot be combined with scan")
         }
         let declared: IndexDefinition? = try definition(of: query.namespace)
         if mayUseIndex, query.scan == .start, let declared, query.benefits(from: declared) {
             // Fall back to a scan while the index is being built.
-            do { return try answer(query, patience: .milliseconds(100)) } catch is IndexIncomplete {
+            do { return try execute(query, timeout: .milliseconds(100)) } catch is IndexIncomplete {
             }
         }
         do {
             return try await Task(executorPreference: scanThread) { [self] in
-                try explainingErrors(in: query.namespace) { try takeTurn(query, declared) }
+                try translatingErrors(in: query.namespace) { try runSlice(query, declared) }
             }.value
         } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
-            throw QueryRefusal(
+            throw QueryError(
                 "the scan needs more than \(Shortlist.bytesMax >> 20) MiB; lower the limit, or index its fields"
             )
         }
     }
 
-    private func takeTurn(_ query: Query, _ declared: IndexDefinition?) throws -> QueryAnswer {
+    private func runSlice(_ query: Query, _ declared: IndexDefinition?) throws -> ResultPage {
         var scan: RecordScan =
             try query.scan == .start
             ? RecordScan(query, declared: declared, in: store) : scans.take(resumedBy: query)
-        try scan.takeTurn(in: store)
-        var answer: QueryAnswer = try scan.shortlist.page(from: store)
-        if query.wantsTotal { answer.total = scan.shortlist.matchCount }
-        if !scan.isFinished { answer.next = nil }
-        answer.scan = (scan.readCount, scan.isFinished ? nil : scans.pause(scan, of: query))
-        return answer
+        try scan.runSlice(in: store)
+        var result: ResultPage = try scan.shortlist.page(from: store)
+        if query.wantsTotal { result.total = scan.shortlist.matchCount }
+        if !scan.isFinished { result.next = nil }
+        result.scan = (scan.readCount, scan.isFinished ? nil : scans.pause(scan, of: query))
+        return result
     }
 
     /// Starts building the indexes that a query needs, and waits briefly for them.
@@ -65,15 +65,15 @@ extension FieldIndex {
 
     /// Counts the kinds of values in each indexed field.
     package func statistics(of namespace: String) throws -> FieldStatistics {
-        try explainingErrors(in: namespace) {
+        try translatingErrors(in: namespace) {
             try catchUp()
             let (index, database) = try follower.index(namespace)
             try catchUp()
-            return try database.look { try index.tables.statistics(of: namespace, $0) }
+            return try database.read { try index.tables.statistics(of: namespace, $0) }
         }
     }
 
-    private func explainingErrors<T>(in namespace: String, _ body: () throws -> T) throws -> T {
+    private func translatingErrors<T>(in namespace: String, _ body: () throws -> T) throws -> T {
         do { return try body() } catch is CorruptIndexRow {
             follower.discard()
             throw IndexIncomplete(namespace: namespace, count: 0)
@@ -84,12 +84,12 @@ extension FieldIndex {
             ]
             switch error.primaryCode {
             case SQLITE_INTERRUPT:
-                throw QueryRefusal("the query exceeded its time limit; add filters to narrow it")
+                throw QueryError("the query exceeded its time limit; add filters to narrow it")
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 follower.discard()
                 throw IndexIncomplete(namespace: namespace, count: 0)
             case SQLITE_ERROR where limits.contains(where: message.hasPrefix):
-                throw QueryRefusal("the query is too complex (\(message)); use fewer conditions")
+                throw QueryError("the query is too complex (\(message)); use fewer conditions")
             // The definition was replaced, or the index discarded, after the tables were chosen.
             case SQLITE_ERROR where message.hasPrefix("no such table"),
                 SQLITE_MISUSE where error == .closed:
@@ -99,24 +99,24 @@ extension FieldIndex {
         }
     }
 
-    private func find(_ query: Query, _ patience: Duration) throws -> QueryAnswer {
+    private func find(_ query: Query, _ timeout: Duration) throws -> ResultPage {
         try query.check { try definition(of: $0) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
         // Catch up before choosing tables, because a new feed epoch discards the indexes.
         try catchUp()
-        let (index, database) = try follower.index(query.namespace, patience)
-        let joined = try query.join.map { try follower.index($0.namespace, patience).0.tables }
+        let (index, database) = try follower.index(query.namespace, timeout)
+        let joined = try query.join.map { try follower.index($0.namespace, timeout).0.tables }
         try catchUp()
-        let answer: QueryAnswer = try database.look { db in
+        let result: ResultPage = try database.read { db in
             try StepMeter.measure(db) { meter in
                 try QueryRun(query, index.tables, joined: joined, db: db, store: store)
-                    .answer(meter)
+                    .execute(meter)
             }
         }
-        if let key: IndexKey = answer.indexUse.flatMap(index.composites.note) {
+        if let key: IndexKey = result.indexUse.flatMap(index.composites.note) {
             follower.build(key, in: query.namespace, for: index.composites)
         }
-        return answer
+        return result
     }
 }

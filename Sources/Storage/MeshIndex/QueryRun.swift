@@ -8,7 +8,7 @@ internal import MeshSQL
 internal import MeshStore
 
 /// One page of a query's result.
-package struct QueryAnswer: Sendable {
+package struct ResultPage: Sendable {
     /// The current state of a matching record.
     package struct Hit: Sendable {
         package let scope: Scope
@@ -72,25 +72,25 @@ struct QueryRun {
         sql = try QuerySQL(query, own: own, joined: other)
     }
 
-    func answer(_ meter: StepMeter) throws -> QueryAnswer {
-        var answer = QueryAnswer(warnings: warnings)
+    func execute(_ meter: StepMeter) throws -> ResultPage {
+        var result = ResultPage(warnings: warnings)
         let search = try PageSearch(sql, db: db, meter: meter)
         let rows: [IndexRow]
         if query.wantsTotal || !query.facets.isEmpty || query.join != nil {
-            answer.total = try collect()
-            answer.facets = try query.facets.map { ($0, try counts(of: $0)) }
+            result.total = try collect()
+            result.facets = try query.facets.map { ($0, try counts(of: $0)) }
             rows = try search.rows(
                 from: "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id")
         } else {
-            (rows, answer.indexUse) = try search.run()
+            (rows, result.indexUse) = try search.run()
         }
-        let taken: Int = try load(rows.prefix(query.limit), into: &answer)
-        answer.steps = meter.steps
-        guard rows.count > taken else { return answer }
+        let taken: Int = try load(rows.prefix(query.limit), into: &result)
+        result.steps = meter.steps
+        guard rows.count > taken else { return result }
         let byOffset = PageToken(after: query.page.cursor, offset: query.page.offset + taken)
-        answer.nextByOffset = byOffset
-        answer.next = token(after: rows[taken - 1]) ?? byOffset
-        return answer
+        result.nextByOffset = byOffset
+        result.next = token(after: rows[taken - 1]) ?? byOffset
+        return result
     }
 
     /// Returns nil if a cursor is too long for a URL, or the order is by rank, which writes change.
@@ -151,12 +151,12 @@ struct QueryRun {
     /// Adds the verified records of the rows, except those that are gone.
     ///
     /// - Returns: how many of the rows fit into the page.
-    private func load(_ rows: ArraySlice<IndexRow>, into answer: inout QueryAnswer) throws -> Int {
+    private func load(_ rows: ArraySlice<IndexRow>, into result: inout ResultPage) throws -> Int {
         let groups = Array(zip(try addresses(of: rows, in: query.namespace), try joined(to: rows)))
         var names: [KeyName] = []
         for case (let own?, let others) in groups { names += [own.name] + others.map(\.name) }
         var batch = KeyBatch(names, in: store)
-        func hit(at address: Address) throws -> QueryAnswer.Hit? {
+        func hit(at address: Address) throws -> ResultPage.Hit? {
             guard let state: KeyState = try batch.next(),
                 let version = state.listed.dropFirst(max(address.entry, 0)).first
             else { return nil }
@@ -166,14 +166,14 @@ struct QueryRun {
         var (bytes, taken) = (0, 0)
         for (own, others) in groups where bytes <= Self.bytesMax {
             taken += 1
-            answer.joinedKeys.formUnion(others.map { "\($0.name.key)" })
+            result.joinedKeys.formUnion(others.map { "\($0.name.key)" })
             guard let own else { continue }
             let (found, joined) = (try hit(at: own), try others.compactMap(hit))
             guard let found else { continue }
             bytes += joined.reduce(found.version.record.body.count) {
                 $0 + $1.version.record.body.count
             }
-            answer.hits.append((found, joined))
+            result.hits.append((found, joined))
         }
         return taken
     }
@@ -195,7 +195,7 @@ struct QueryRun {
             guard case .text(let key) = row[row.count - 3],
                 case .int(let entry) = row[row.count - 1]
             else { throw CorruptIndexRow() }
-            let site: String = Scalar(row[row.count - 2]).words
+            let site: String = Scalar(row[row.count - 2]).plainText
             guard let scope = policy?.scope(of: namespace, site: site) else { return nil }
             return (
                 KeyName(scope: scope, key: try RecordKey(validating: key)), Int(clamping: entry)

@@ -11,11 +11,11 @@ struct QuerySQL {
     private let search: TextSearch?
     private var condition: Condition
     /// The condition on the element that supplies the join's key. Both must hold for one element.
-    private var element = Condition.nothing
+    private var element = Condition.matchAll
 
     init(_ query: Query, own: ConditionSQL, joined: ConditionSQL?) throws {
         (self.query, self.own, other, condition) = (query, own, joined, query.condition)
-        search = try query.text.map { try TextSearch($0, own.tables.definition.parts) }
+        search = try query.text.map { try TextSearch($0, own.tables.definition.tokenizer) }
         guard let list = query.join?.key.path.list else { return }
         var parts = if case .all(let all) = condition { all } else { [condition] }
         for (index, part) in parts.enumerated() {
@@ -57,8 +57,8 @@ struct QuerySQL {
 
     private func terms(of search: TextSearch, bind: inout Bindings) -> [String] {
         var terms = search.fragments.map { fragment in
-            let place = bind.add(.text(fragment))
-            let tests = own.tables.textColumns.map { "instr(x.\($0), \(place))" }
+            let placeholder = bind.add(.text(fragment))
+            let tests = own.tables.textColumns.map { "instr(x.\($0), \(placeholder))" }
             return "(\(tests.joined(separator: " OR ")))"
         }
         if let expression = search.expression {

@@ -35,7 +35,7 @@ extension FieldIndex {
         admit: (Set<String>) throws -> Void
     ) throws -> [FieldWarning] {
         guard let path = follower.path else {
-            throw InsightRefusal(
+            throw SQLSandboxError(
                 reason:
                     "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
             )
@@ -52,17 +52,17 @@ extension FieldIndex {
         }
         guard !indexes.isEmpty else {
             // The index file may not exist yet.
-            try Insight(":memory:", [:], within: call.timeout).checkSyntax(of: call.sql)
-            throw InsightRefusal(
+            try SQLSandbox(":memory:", [:], within: call.timeout).checkSyntax(of: call.sql)
+            throw SQLSandboxError(
                 reason:
                     "the statement uses no indexed namespace that this server holds and you may read (see: meshctl index create)"
             )
         }
         try catchUp()
-        let insight = try Insight(path, indexes, within: call.timeout)
-        var warnings = try insight.run(call, into: &sink, admit: admit)
+        let sandbox = try SQLSandbox(path, indexes, within: call.timeout)
+        var warnings = try sandbox.run(call, into: &sink, admit: admit)
         warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
-        for (namespace, columns) in insight.columnsRead.sorted(by: { $0.key < $1.key }) {
+        for (namespace, columns) in sandbox.columnsRead.sorted(by: { $0.key < $1.key }) {
             warnings += try statistics(of: namespace).warnings(
                 for: columns.map { .init($0.path, .any) })
             warnings += columns.compactMap(\.ambiguity)
@@ -74,7 +74,7 @@ extension FieldIndex {
 extension SQLView.Column {
     /// A warning if this column shadows a field of the same name.
     fileprivate var ambiguity: FieldWarning? {
-        hides.map { field, other in
+        shadows.map { field, other in
             FieldWarning(
                 .ambiguousName, field: field.title,
                 message:

@@ -6,7 +6,7 @@ internal import MeshCrypto
 internal import MeshQuery
 
 /// Why an SQL statement was rejected or aborted.
-package struct InsightRefusal: Error, Sendable {
+package struct SQLSandboxError: Error, Sendable {
     package let reason: String
 }
 
@@ -18,19 +18,19 @@ package struct InsightRefusal: Error, Sendable {
 /// authorizer only the name of the enclosing view, which a `WITH` clause could imitate.
 ///
 /// Source: sqlite.org, "Defense Against The Dark Arts".
-final class Insight {
+final class SQLSandbox {
     /// The number of SQLite instructions between checks of the time and memory limits.
-    private static let stepsBetweenLooks: Int32 = 50
+    private static let stepsPerCheck: Int32 = 50
     /// How much SQLite's memory use, over all connections, may grow during the statement.
     private static let memoryMax: Int64 = 64 << 20
 
     private var connection: OpaquePointer?
-    private let end: UInt64
-    private let memory = sqlite3_memory_used()
+    private let deadline: UInt64
+    private let initialMemory = sqlite3_memory_used()
     /// The namespaces that may be read, by the root pages of their tables and indexes.
-    private var roots: [Int64: String] = [:]
+    private var rootPages: [Int64: String] = [:]
     /// The random names of the inner views, through which tables may be read.
-    private var doors: Set<String> = []
+    private var secretViews: Set<String> = []
     /// The views that statements can use, by lower-case name.
     private var views: [String: SQLView] = [:]
     /// The namespace of each underlying table.
@@ -43,18 +43,18 @@ final class Insight {
     /// Opens the index file, and exposes the given namespaces.
     init(_ path: String, _ indexes: [String: IndexTables], within time: Duration) throws {
         let (seconds, atto) = time.components
-        end =
+        deadline =
             Self.clock + UInt64(clamping: seconds) * 1_000_000_000
             + UInt64(clamping: atto / 1_000_000_000)
         let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY, nil)
-        guard code == SQLITE_OK else { throw refusal() }
+        guard code == SQLITE_OK else { throw lastError() }
         // This must come first, because changing it drops all temporary views.
         try run("PRAGMA temp_store = MEMORY")
         Collation.install(in: connection)
         let sorted = indexes.sorted { $0.key < $1.key }
         for (name, index) in sorted { try create(SQLView(name, index)) }
         for (name, index) in sorted {
-            let lists = index.extraction.lists.indices
+            let lists = index.extractor.lists.indices
             for list in lists { try create(SQLView(name, index, list: list)) }
             for table in [index.rows] + lists.map(index.elements) { tables[table] = name }
         }
@@ -62,20 +62,22 @@ final class Insight {
         try run("PRAGMA query_only = 1; PRAGMA trusted_schema = 0; BEGIN")
         try each("SELECT tbl_name, rootpage FROM main.sqlite_schema") { row in
             let name = sqlite3_column_text(row, 0).map { String(cString: $0) } ?? ""
-            if let namespace = tables[name] { roots[sqlite3_column_int64(row, 1)] = namespace }
+            if let namespace = tables[name] { rootPages[sqlite3_column_int64(row, 1)] = namespace }
         }
-        for (limit, most) in [
+        for (limit, maximum) in [
             (SQLITE_LIMIT_LENGTH, 65_536), (SQLITE_LIMIT_SQL_LENGTH, 20_000),
             (SQLITE_LIMIT_COLUMN, 200), (SQLITE_LIMIT_EXPR_DEPTH, 100),
             (SQLITE_LIMIT_COMPOUND_SELECT, 20), (SQLITE_LIMIT_VDBE_OP, 50_000),
             (SQLITE_LIMIT_ATTACHED, 0), (SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 100),
             (SQLITE_LIMIT_VARIABLE_NUMBER, 100), (SQLITE_LIMIT_TRIGGER_DEPTH, 0),
-        ] as [(Int32, Int32)] { sqlite3_limit(connection, limit, most) }
-        let own = Unmanaged.passUnretained(self).toOpaque()
+        ] as [(Int32, Int32)] { sqlite3_limit(connection, limit, maximum) }
+        let context = Unmanaged.passUnretained(self).toOpaque()
         sqlite3_set_authorizer(
-            connection, { Insight.judge($0, $1, first: $2, second: $3, database: $4, inside: $5) },
-            own)
-        sqlite3_progress_handler(connection, Self.stepsBetweenLooks, { Insight.isLate($0) }, own)
+            connection,
+            { SQLSandbox.authorize($0, $1, first: $2, second: $3, database: $4, inside: $5) },
+            context)
+        sqlite3_progress_handler(
+            connection, Self.stepsPerCheck, { SQLSandbox.shouldInterrupt($0) }, context)
     }
 
     deinit { sqlite3_close_v2(connection) }
@@ -87,13 +89,13 @@ final class Insight {
         var name = view.name.lowercased().hasPrefix("sqlite_") ? "_\(view.name)" : view.name
         while views[name.lowercased()] != nil { name += "_" }
         views[name.lowercased()] = view
-        let door =
+        let secretView =
             "_"
             + Sodium.random(16).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }
             .joined()
-        doors.insert(door)
-        try run("CREATE TEMP VIEW \(door) AS \(view.select)")
-        try run("CREATE TEMP VIEW \(SQLView.quoted(name)) AS SELECT * FROM \(door)")
+        secretViews.insert(secretView)
+        try run("CREATE TEMP VIEW \(secretView) AS \(view.select)")
+        try run("CREATE TEMP VIEW \(SQLView.quoted(name)) AS SELECT * FROM \(secretView)")
     }
 
     private func noteRead(of name: String, in view: String) {
@@ -108,7 +110,7 @@ final class Insight {
     private func each(_ sql: String, _ visit: (OpaquePointer) throws -> Void) throws {
         var statement: OpaquePointer?
         guard sqlite3_prepare_v2(connection, sql, -1, &statement, nil) == SQLITE_OK, let statement
-        else { throw refusal() }
+        else { throw lastError() }
         defer { sqlite3_finalize(statement) }
         while sqlite3_step(statement) == SQLITE_ROW { try visit(statement) }
     }
@@ -117,7 +119,7 @@ final class Insight {
     ///
     /// The authorizer is not enough, because it is not called for columns that `USING` or `NATURAL`
     /// merge.
-    private func checkWhatOpens(_ sql: String) throws {
+    private func checkOpenedTables(_ sql: String) throws {
         try each("EXPLAIN " + sql) { row in
             let code = sqlite3_column_text(row, 1).map { String(cString: $0) } ?? ""
             guard code.hasPrefix("Open") || code.hasPrefix("Reopen") || code.hasPrefix("VOpen")
@@ -126,25 +128,25 @@ final class Insight {
                 return
             }
             guard ["OpenRead", "ReopenIdx"].contains(code), sqlite3_column_int64(row, 4) == 0,
-                let namespace = roots[sqlite3_column_int64(row, 3)]
-            else { throw InsightRefusal(reason: "not authorized") }
+                let namespace = rootPages[sqlite3_column_int64(row, 3)]
+            else { throw SQLSandboxError(reason: "not authorized") }
             namespacesRead.insert(namespace)
         }
     }
 
     private func run(_ sql: String) throws {
-        guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else { throw refusal() }
+        guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else { throw lastError() }
     }
 
-    private func refusal() -> InsightRefusal {
-        InsightRefusal(
+    private func lastError() -> SQLSandboxError {
+        SQLSandboxError(
             reason: sqlite3_errmsg(connection).map { String(cString: $0) } ?? "out of memory")
     }
 
     // MARK: Authorization and limits
 
     /// These functions use bounded memory and have no access to the host.
-    private static let functions: Set<String> = [
+    private static let allowedFunctions: Set<String> = [
         "abs", "avg", "coalesce", "count", "date", "datetime", "dense_rank", "first_value", "iif",
         "ifnull", "instr", "julianday", "lag", "last_value", "lead", "length", "like", "glob",
         "lower",
@@ -154,32 +156,32 @@ final class Insight {
         "upper", "cume_dist", "percent_rank",
     ]
 
-    private static func judge(
-        _ own: UnsafeMutableRawPointer?, _ action: Int32, first: UnsafePointer<CChar>?,
+    private static func authorize(
+        _ context: UnsafeMutableRawPointer?, _ action: Int32, first: UnsafePointer<CChar>?,
         second: UnsafePointer<CChar>?, database: UnsafePointer<CChar>?,
         inside: UnsafePointer<CChar>?
     ) -> Int32 {
-        guard let own else { return SQLITE_DENY }
-        let insight = Unmanaged<Insight>.fromOpaque(own).takeUnretainedValue()
+        guard let context else { return SQLITE_DENY }
+        let sandbox = Unmanaged<SQLSandbox>.fromOpaque(context).takeUnretainedValue()
         let name = first.map { String(cString: $0) } ?? ""
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return SQLITE_OK
         case SQLITE_FUNCTION:
             let function = second.map { String(cString: $0).lowercased() } ?? ""
-            return functions.contains(function) ? SQLITE_OK : SQLITE_DENY
+            return allowedFunctions.contains(function) ? SQLITE_OK : SQLITE_DENY
         case SQLITE_READ:
             if name.lowercased().hasPrefix("sqlite_") { return SQLITE_DENY }
             // The `temp` schema holds only this connection's views, which are safe to read.
             let column = second.map { String(cString: $0) } ?? ""
             if let database, String(cString: database) == "temp" {
-                insight.noteRead(of: column, in: name)
+                sandbox.noteRead(of: column, in: name)
                 return SQLITE_OK
             }
             // Counting rows names no column and no view, and the table may be the statement's own
             // `WITH` table. `checkOpenedTables` refuses any other.
             if column.isEmpty { return SQLITE_OK }
             let view = inside.map { String(cString: $0) } ?? ""
-            return insight.doors.contains(view) ? SQLITE_OK : SQLITE_DENY
+            return sandbox.secretViews.contains(view) ? SQLITE_OK : SQLITE_DENY
         default: return SQLITE_DENY
         }
     }
@@ -192,11 +194,11 @@ final class Insight {
         return UInt64(clamping: time.tv_sec) &* 1_000_000_000 &+ UInt64(clamping: time.tv_nsec)
     }
 
-    private static func isLate(_ own: UnsafeMutableRawPointer?) -> Int32 {
-        guard let own else { return 1 }
-        let insight = Unmanaged<Insight>.fromOpaque(own).takeUnretainedValue()
-        let isLarge = sqlite3_memory_used() - insight.memory > memoryMax
-        return isLarge || clock > insight.end ? 1 : 0
+    private static func shouldInterrupt(_ context: UnsafeMutableRawPointer?) -> Int32 {
+        guard let context else { return 1 }
+        let sandbox = Unmanaged<SQLSandbox>.fromOpaque(context).takeUnretainedValue()
+        let isOverMemory = sqlite3_memory_used() - sandbox.initialMemory > memoryMax
+        return isOverMemory || clock > sandbox.deadline ? 1 : 0
     }
 
     // MARK: Execution
@@ -209,7 +211,7 @@ final class Insight {
         let statement: OpaquePointer
         // SQLite would read a misspelt name in double quotes as a string.
         try allowDoubleQuotedStrings(false)
-        do { statement = try prepare(call.sql) } catch let refusal as InsightRefusal
+        do { statement = try prepare(call.sql) } catch let refusal as SQLSandboxError
             where call.isStored
         {
             try allowDoubleQuotedStrings(true)
@@ -230,13 +232,13 @@ final class Insight {
     private func allowDoubleQuotedStrings(_ isAllowed: Bool) throws {
         for option in [SQLITE_DBCONFIG_DQS_DDL, SQLITE_DBCONFIG_DQS_DML]
         where mesh_sqlite_set_option(connection, option, isAllowed ? 1 : 0) != SQLITE_OK {
-            throw refusal()
+            throw lastError()
         }
     }
 
     /// Throws what SQLite finds wrong with a statement, unless that is an unknown table.
     func checkSyntax(of sql: String) throws {
-        do { sqlite3_finalize(try prepare(sql)) } catch let refusal as InsightRefusal
+        do { sqlite3_finalize(try prepare(sql)) } catch let refusal as SQLSandboxError
             where refusal.reason.hasPrefix("no such table")
         {}
     }
@@ -244,51 +246,51 @@ final class Insight {
     private func prepare(_ sql: String) throws -> OpaquePointer {
         var (statement, rest): (OpaquePointer?, UnsafePointer<CChar>?)
         let text = Array(sql.utf8CString)
-        let (code, left) = text.withUnsafeBufferPointer { buffer -> (Int32, String) in
+        let (code, trailing) = text.withUnsafeBufferPointer { buffer -> (Int32, String) in
             let code = sqlite3_prepare_v2(connection, buffer.baseAddress, -1, &statement, &rest)
             return (code, rest.map { String(cString: $0) } ?? "")
         }
-        guard code == SQLITE_OK else { throw refusal() }
-        guard let statement else { throw InsightRefusal(reason: "the statement is empty") }
-        guard left.allSatisfy({ $0.isWhitespace || $0 == ";" }) else {
+        guard code == SQLITE_OK else { throw lastError() }
+        guard let statement else { throw SQLSandboxError(reason: "the statement is empty") }
+        guard trailing.allSatisfy({ $0.isWhitespace || $0 == ";" }) else {
             sqlite3_finalize(statement)
-            throw InsightRefusal(reason: "only one statement is allowed per request")
+            throw SQLSandboxError(reason: "only one statement is allowed per request")
         }
         return statement
     }
 
     private func check(_ statement: OpaquePointer, _ call: SQLCall) throws {
         guard sqlite3_stmt_isexplain(statement) == 0, sqlite3_stmt_readonly(statement) != 0 else {
-            throw InsightRefusal(reason: "only SELECT statements are allowed")
+            throw SQLSandboxError(reason: "only SELECT statements are allowed")
         }
         guard Int(sqlite3_bind_parameter_count(statement)) == call.arguments.count else {
-            throw InsightRefusal(
+            throw SQLSandboxError(
                 reason:
                     "wrong number of params: the statement takes \(sqlite3_bind_parameter_count(statement))"
             )
         }
-        try checkWhatOpens(call.sql)
+        try checkOpenedTables(call.sql)
     }
 
-    private func bind(_ value: Scalar, _ place: Int32, statement: OpaquePointer) {
+    private func bind(_ value: Scalar, _ index: Int32, statement: OpaquePointer) {
         let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         switch value {
-        case .null: sqlite3_bind_null(statement, place)
-        case .bool(let value): sqlite3_bind_int64(statement, place, value ? 1 : 0)
-        case .integer(let value): sqlite3_bind_int64(statement, place, value)
-        case .number(let value): sqlite3_bind_double(statement, place, value)
+        case .null: sqlite3_bind_null(statement, index)
+        case .bool(let value): sqlite3_bind_int64(statement, index, value ? 1 : 0)
+        case .integer(let value): sqlite3_bind_int64(statement, index, value)
+        case .number(let value): sqlite3_bind_double(statement, index, value)
         case .text(let text):
-            sqlite3_bind_text(statement, place, text, Int32(clamping: text.utf8.count), transient)
+            sqlite3_bind_text(statement, index, text, Int32(clamping: text.utf8.count), transient)
         }
     }
 
     private func read(_ statement: OpaquePointer, into sink: inout some RowSink) throws {
-        let places = 0..<sqlite3_column_count(statement)
+        let columns = 0..<sqlite3_column_count(statement)
         func text(_ pointer: UnsafePointer<CChar>?) -> String {
             pointer.map { String(cString: $0) } ?? ""
         }
-        try sink.begin(columns: places.map { text(sqlite3_column_name(statement, $0)) })
-        let mayBeBoolean = places.map {
+        try sink.begin(columns: columns.map { text(sqlite3_column_name(statement, $0)) })
+        let mayBeBoolean = columns.map {
             text(sqlite3_column_decltype(statement, $0)) == Scalar.untypedColumn
         }
         while true {
@@ -296,25 +298,25 @@ final class Insight {
             case SQLITE_DONE: return
             case SQLITE_ROW: break
             case SQLITE_INTERRUPT:
-                throw InsightRefusal(reason: "the statement exceeded its time or memory limit")
-            default: throw refusal()
+                throw SQLSandboxError(reason: "the statement exceeded its time or memory limit")
+            default: throw lastError()
             }
-            let row = zip(places, mayBeBoolean).map { Self.value(statement, $0, mayBeBoolean: $1) }
+            let row = zip(columns, mayBeBoolean).map { Self.value(statement, $0, mayBeBoolean: $1) }
             guard try sink.append(row) else { return }
         }
     }
 
     private static func value(
-        _ statement: OpaquePointer, _ place: Int32, mayBeBoolean: Bool
+        _ statement: OpaquePointer, _ column: Int32, mayBeBoolean: Bool
     ) -> Scalar {
-        switch sqlite3_column_type(statement, place) {
-        case SQLITE_INTEGER: return .integer(sqlite3_column_int64(statement, place))
+        switch sqlite3_column_type(statement, column) {
+        case SQLITE_INTEGER: return .integer(sqlite3_column_int64(statement, column))
         case SQLITE_FLOAT:
-            let number = sqlite3_column_double(statement, place)
+            let number = sqlite3_column_double(statement, column)
             return mayBeBoolean ? Scalar(storedReal: number) : .number(number)
         case SQLITE_TEXT, SQLITE_BLOB:
-            let start = sqlite3_column_text(statement, place)
-            let count = start == nil ? 0 : Int(sqlite3_column_bytes(statement, place))
+            let start = sqlite3_column_text(statement, column)
+            let count = start == nil ? 0 : Int(sqlite3_column_bytes(statement, column))
             let bytes = UnsafeBufferPointer(start: start, count: count)
             return .text(String(decoding: bytes, as: UTF8.self))
         default: return .null

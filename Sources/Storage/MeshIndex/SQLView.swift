@@ -9,7 +9,7 @@ struct SQLView {
         let source: String
         let path: FieldPath
         /// A field that this column's name shadows, and the name of that field's own column.
-        var hides: (path: FieldPath, name: String)?
+        var shadows: (path: FieldPath, name: String)?
     }
 
     let namespace: String
@@ -21,7 +21,7 @@ struct SQLView {
     /// The view of the records.
     init(_ namespace: String, _ tables: IndexTables) {
         (self.namespace, name, source) = (namespace, namespace, "main.\(tables.rows) d")
-        let fields = tables.extraction.fields.map(\.path)
+        let fields = tables.extractor.fields.map(\.path)
         // An indexed member `value` gives the built-in column its type.
         let value = fields.first { $0.names == ["value"] } ?? .value
         add("key", .key, in: tables)
@@ -32,7 +32,7 @@ struct SQLView {
 
     /// The view of a list's elements.
     init(_ namespace: String, _ tables: IndexTables, list index: Int) {
-        let list = tables.extraction.lists[index]
+        let list = tables.extractor.lists[index]
         self.namespace = namespace
         name = ([namespace] + list.path).joined(separator: "_")
         source = "main.\(tables.elements(index)) e JOIN main.\(tables.rows) d ON d.id = e.doc"
@@ -64,7 +64,7 @@ struct SQLView {
             name = "\(title):\(number)"
         }
         if let other = index(of: title), columns[other].path != path {
-            columns[other].hides = (path, name)
+            columns[other].shadows = (path, name)
         }
         columns.append(Column(name: name, source: column.value, path: path))
     }

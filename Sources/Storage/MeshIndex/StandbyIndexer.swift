@@ -26,7 +26,7 @@ package struct StandbyIndexer: Sendable {
         var pausedUntil: ContinuousClock.Instant = .now
         repeat {
             do {
-                if try pausedUntil > .now || store.isSealed() {
+                if try pausedUntil > .now || store.isEncrypted() {
                     try directory.remoteStore.discardQueryIndex()
                     store.confirm(try store.erasureMarks())
                 } else {

@@ -17,7 +17,7 @@ enum TextFolding {
     static func fold(_ text: String) throws -> String {
         if text.utf8.allSatisfy({ $0 < 0x80 }) { return text.lowercased() }
         let folded = transliterator.withLock { $0.fold(text) }
-        guard let folded else { throw QueryRefusal("ICU could not fold the text for searching") }
+        guard let folded else { throw QueryError("ICU could not fold the text for searching") }
         return folded
     }
 

@@ -11,10 +11,10 @@ struct TextSearch {
     /// Words shorter than a trigram, which are looked for in the stored text.
     let fragments: [String]
 
-    init(_ text: String, _ parts: IndexDefinition.Parts) throws {
+    init(_ text: String, _ tokenizer: IndexDefinition.Tokenizer) throws {
         let words: [String] = try Self.foldedWords(of: text)
         let phrases: [String]
-        switch parts {
+        switch tokenizer {
         case .words:
             phrases = words.map(TextFolding.tokens).filter { !$0.isEmpty }
                 .map { "\"\($0.joined(separator: " "))\"*" }
@@ -29,7 +29,7 @@ struct TextSearch {
     static func foldedWords(of text: String) throws -> [String] {
         let folded: [String] = words(of: try TextFolding.fold(text))
         guard folded.count <= wordsMax else {
-            throw QueryRefusal("a search can have at most \(wordsMax) words")
+            throw QueryError("a search can have at most \(wordsMax) words")
         }
         return folded
     }
@@ -41,17 +41,17 @@ struct TextSearch {
     }
 
     /// The FTS5 options that go with `indexed`.
-    static func options(for parts: IndexDefinition.Parts) -> String {
-        switch parts {
+    static func options(for tokenizer: IndexDefinition.Tokenizer) -> String {
+        switch tokenizer {
         case .words: "tokenize = 'ascii', prefix = '2 3 4'"
         case .trigrams: "tokenize = 'trigram case_sensitive 1'"
         }
     }
 
     /// The form in which a field's text is stored.
-    static func indexed(_ text: String, _ parts: IndexDefinition.Parts) throws -> String {
+    static func indexed(_ text: String, _ tokenizer: IndexDefinition.Tokenizer) throws -> String {
         let folded = try TextFolding.fold(text)
-        return (parts == .words ? TextFolding.tokens(of: folded) : words(of: folded))
+        return (tokenizer == .words ? TextFolding.tokens(of: folded) : words(of: folded))
             .joined(separator: " ")
     }
 }

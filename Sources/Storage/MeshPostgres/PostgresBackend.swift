@@ -11,7 +11,7 @@ internal import Synchronization
 /// Stores a node's records and notes in PostgreSQL. `Standby` returns one that can be opened.
 package struct PostgresBackend: StorageBackend {
     private let settings: PostgresSettings
-    private let expected: LeaseSighting
+    private let expected: ObservedLease
     private let warn: @Sendable (String) -> Void
 
     /// A backend for checks. It can open only a store that was never used.
@@ -20,7 +20,7 @@ package struct PostgresBackend: StorageBackend {
     }
 
     init(
-        _ settings: PostgresSettings, replacing expected: LeaseSighting,
+        _ settings: PostgresSettings, replacing expected: ObservedLease,
         warn: @escaping @Sendable (String) -> Void
     ) {
         self.settings = settings
@@ -72,18 +72,18 @@ package struct PostgresBackend: StorageBackend {
         let cipher = NoteCipher(nodeKey: request.identity.nodeKey, warn: warn)
         let shared = try PostgresFailure.translating {
             try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) {
-                try cipher.read(.identity, limit: StoreLimits.notesOfOne, in: $0)
+                try cipher.read(.identity, limit: StoreLimits.notesPerPrefix, in: $0)
             }
         }
         let identity = try SharedIdentity.adopt(shared, into: request.directory)
         let records = PostgresRecords(
-            settings, identity: identity, seal: request.seal, replacing: expected)
+            settings, identity: identity, cipher: request.cipher, replacing: expected)
         do {
             // No start mark is passed, so every start begins a new writer generation. A file on
             // this host cannot prove that a database on another still has the latest writes.
             let store = try Store(
                 records: records, notes: PostgresNotes(records.lease, cipher: cipher),
-                identity: identity, lock: request.lock, seal: request.seal,
+                identity: identity, lock: request.lock, cipher: request.cipher,
                 wallMilliseconds: request.wallMilliseconds)
             identifyCopy(of: store)
             try request.directory.remoteStore.noteStoreExists(number: settings.store)
@@ -103,7 +103,7 @@ package struct PostgresBackend: StorageBackend {
             let description: String = try Transaction.run(
                 .read, on: ConnectionPool(settings, size: 1)
             ) {
-                try MarkTable.copyDescription(in: $0)
+                try MetadataTable.copyDescription(in: $0)
             }
             store.identifyCopy(as: description)
         } catch {
@@ -144,7 +144,7 @@ private final class PostgresStorage: NodeStorage {
     func identityChanged() {
         isIdentityUnsaved.withLock { isUnsaved in
             do {
-                try store.reader.notes.keep(.identity, SharedIdentity.notes(of: directory))
+                try store.reader.notes.put(.identity, SharedIdentity.notes(of: directory))
                 isUnsaved = false
             } catch { isUnsaved = true }
         }

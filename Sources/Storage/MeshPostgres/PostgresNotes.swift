@@ -19,8 +19,8 @@ final class PostgresNotes: NoteStore {
 
     init(_ lease: Lease, cipher: NoteCipher) { (self.lease, self.cipher) = (lease, cipher) }
 
-    func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
-        if let value { return try keep(kind, [(name, value)]) }
+    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        if let value { return try put(kind, [(name, value)]) }
         existing.withLock { _ = $0[kind]?.remove(name) }
         try lease.write {
             _ = $0.queue(
@@ -31,17 +31,17 @@ final class PostgresNotes: NoteStore {
         }
     }
 
-    func keep(_ kind: NoteKind, _ notes: [Note]) throws {
+    func put(_ kind: NoteKind, _ notes: [Note]) throws {
         try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value")
     }
 
-    func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
         if existing.withLock({ $0[kind]?.contains(name) }) == true { return }
         try insert(kind, [(name, value)], onConflict: "NOTHING")
-        remember([name], of: kind)
+        cacheExisting([name], of: kind)
     }
 
-    func update(_ kind: NoteKind, removing names: [[UInt8]], keeping notes: [Note]) throws {
+    func update(_ kind: NoteKind, removing names: [[UInt8]], putting notes: [Note]) throws {
         existing.withLock { $0[kind]?.subtract(names) }
         try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value", removing: names)
     }
@@ -70,13 +70,13 @@ final class PostgresNotes: NoteStore {
 
     func all(_ kind: NoteKind) throws -> [Note] {
         let notes = try lease.read { try cipher.read(kind, limit: .max, in: $0) }
-        if kind == .ticket { remember(notes.map(\.name), of: kind) }
+        if kind == .ticket { cacheExisting(notes.map(\.name), of: kind) }
         return notes
     }
 
     func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [Note] {
         try lease.read {
-            try cipher.read(kind, from: prefix, limit: StoreLimits.notesOfOne, in: $0)
+            try cipher.read(kind, from: prefix, limit: StoreLimits.notesPerPrefix, in: $0)
         }
         .filter { $0.name.starts(with: prefix) }
     }
@@ -96,7 +96,7 @@ final class PostgresNotes: NoteStore {
         try lease.read { try cipher.read(kind, from: first, limit: limit, in: $0) }
     }
 
-    private func remember(_ names: [[UInt8]], of kind: NoteKind) {
+    private func cacheExisting(_ names: [[UInt8]], of kind: NoteKind) {
         existing.withLock { existing in
             if existing[kind]?.count ?? 0 >= StoreLimits.notesCached { existing[kind] = nil }
             existing[kind, default: []].formUnion(names)
@@ -110,14 +110,14 @@ final class PostgresNotes: NoteStore {
 /// Encrypts notes. The plaintext starts with a hash of the kind and the name, which binds a value
 /// to its row.
 final class NoteCipher: Sendable {
-    private let seal: StorageSeal
+    private let cipher: StorageCipher
     private let warn: @Sendable (String) -> Void
     private let warnedKinds: Mutex<Set<NoteKind>> = Mutex([])
 
     /// - Parameter warn: Called once for each kind that has unreadable notes.
     init(nodeKey: SigningKey, warn: @escaping @Sendable (String) -> Void) {
         self.warn = warn
-        seal = StorageSeal(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
+        cipher = StorageCipher(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
     }
 
     private static func label(_ kind: NoteKind, _ name: [UInt8]) -> [UInt8] {
@@ -125,7 +125,7 @@ final class NoteCipher: Sendable {
     }
 
     func encrypt(_ note: PostgresNotes.Note, of kind: NoteKind) -> [UInt8] {
-        seal.seal(Self.label(kind, note.name) + note.value)
+        cipher.encrypt(Self.label(kind, note.name) + note.value)
     }
 
     /// The readable notes of a kind, by name.
@@ -143,7 +143,9 @@ final class NoteCipher: Sendable {
     func decrypt(_ rows: [Row], of kind: NoteKind) -> [PostgresNotes.Note] {
         let notes: [PostgresNotes.Note] = rows.compactMap { row in
             let label = Self.label(kind, row.bytes(0))
-            guard let plain = seal.open(row.bytes(1)), plain.starts(with: label) else { return nil }
+            guard let plain = cipher.decrypt(row.bytes(1)), plain.starts(with: label) else {
+                return nil
+            }
             return (row.bytes(0), Array(plain.dropFirst(label.count)))
         }
         if notes.count < rows.count, warnedKinds.withLock({ $0.insert(kind).inserted }) {

@@ -20,7 +20,7 @@ enum SharedIdentity {
         for change in identity.secrets.changes { secrets.medium(change.encoded) }
         let left: [PostgresNotes.Note] = directory.hasLeft ? [(leftName, [1])] : []
         return left + [
-            (rootName, identity.root.carried), (certificateName, identity.certificate.encoded),
+            (rootName, identity.root.bundle), (certificateName, identity.certificate.encoded),
             (secretsName, secrets.bytes),
         ]
     }
@@ -38,7 +38,7 @@ enum SharedIdentity {
     /// The root document in `notes`, if it is a valid one of this mesh.
     static func root(in notes: [PostgresNotes.Note], of mesh: MeshID) -> RootDocument? {
         notes.first { $0.name == rootName }.flatMap {
-            try? RootDocument(carried: $0.value, of: mesh)
+            try? RootDocument(bundle: $0.value, of: mesh)
         }
     }
 
@@ -65,7 +65,7 @@ enum SharedIdentity {
             _ = try directory.adopt(change, root: root)
         }
         if let approved = try? Certificate(decoding: value(certificateName), root: root) {
-            _ = try directory.adopt(approved, instead: old.certificate)
+            _ = try directory.adopt(approved, replacing: old.certificate)
         }
         return try directory.identity()
     }

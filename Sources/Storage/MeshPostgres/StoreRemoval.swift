@@ -17,7 +17,7 @@ package enum StoreRemoval {
         let count: Int = try PostgresFailure.translating {
             try Transaction.run(.write, on: ConnectionPool(settings, size: 1)) { transaction in
                 // With a wrong URL, the number may be that of another departed server.
-                _ = try Standby.sight(in: transaction, of: node, store: settings.store)
+                _ = try Standby.readLease(in: transaction, of: node, store: settings.store)
                 guard try SharedIdentity.hasLeft(in: transaction) else {
                     throw StoreError.unusable(
                         "store \(settings.store) has no record of a departure, so its rows stay")

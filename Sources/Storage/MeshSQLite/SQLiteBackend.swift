@@ -26,20 +26,20 @@ package struct SQLiteBackend: StorageBackend {
         var host = SQLiteHost(wallMilliseconds: request.wallMilliseconds)
         host.isReadOnly = request.writeRefusal != nil
         if !host.isReadOnly {
-            try StockCopy.adoptIfPresent(
+            try ExternalCopy.adoptIfPresent(
                 in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
         }
         let origin = DirectoryOrigin(directory: request.directory)
         let isFirstStart: Bool = !origin.wasUsed
         return try RecoveringStore.open(
-            path: request.directory.database, identity: request.identity, seal: request.seal,
+            path: request.directory.database, identity: request.identity, cipher: request.cipher,
             host: host, notify: notify
         ) { records, notes in
             let copy: String = try request.directory.copyDescription()
             let store = try Store(
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
-                seal: request.seal, wallMilliseconds: request.wallMilliseconds,
-                machine: request.machine, suspension: request.writeRefusal)
+                cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
+                markStore: request.markStore, suspension: request.writeRefusal)
             store.identifyCopy(as: copy)
             CopyNote(store.reader).identify(origin: origin.establish(), isFirstStart: isFirstStart)
             return store
@@ -51,16 +51,16 @@ extension Store {
     /// Opens or creates the store of a joined node in SQLite, without recovery. For offline tools.
     package convenience init(
         path: String, identity: DataDirectory.Identity, lock: DataDirectory.Lock?,
-        seal: StorageSeal? = nil,
+        cipher: StorageCipher? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
-        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil
+        machine: (any StartMarkStore)? = nil, memory: StoredStart? = nil
     ) throws(StoreError) {
         let trust = TrustDirectory(root: identity.root, own: identity.certificate)
         try self.init(
-            records: try SQLiteRecords(path: path, trust: trust, seal: seal),
+            records: try SQLiteRecords(path: path, trust: trust, cipher: cipher),
             notes: try SQLiteNotes(path: path + "-notes"), identity: identity, lock: lock,
-            seal: seal,
-            random: random, wallMilliseconds: wallMilliseconds, machine: machine, memory: memory)
+            cipher: cipher,
+            random: random, wallMilliseconds: wallMilliseconds, markStore: machine, memory: memory)
     }
 }

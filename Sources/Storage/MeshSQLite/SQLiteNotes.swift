@@ -32,21 +32,21 @@ package final class SQLiteNotes: NoteStore {
     }
 
     /// A nil value deletes the note.
-    package func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
-        guard let value else { return try update(kind, removing: [name], keeping: []) }
-        try keep(kind, [(name, value)])
+    package func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        guard let value else { return try update(kind, removing: [name], putting: []) }
+        try put(kind, [(name, value)])
     }
 
-    package func keep(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
-        try update(kind, removing: [], keeping: notes)
+    package func put(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
+        try update(kind, removing: [], putting: notes)
     }
 
     package func update(
         _ kind: NoteKind, removing names: [[UInt8]],
-        keeping notes: [(name: [UInt8], value: [UInt8])]
+        putting notes: [(name: [UInt8], value: [UInt8])]
     ) throws {
-        try opened { pool in
-            try pool.change { db in
+        try withPool { pool in
+            try pool.write { db in
                 for name in names {
                     try db.run(
                         "DELETE FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
@@ -62,9 +62,9 @@ package final class SQLiteNotes: NoteStore {
     }
 
     /// Leaves an existing note of that name unchanged.
-    package func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
-        try opened { pool in
-            try pool.change { db in
+    package func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+        try withPool { pool in
+            try pool.write { db in
                 try db.run(
                     "INSERT OR IGNORE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
                     .bytes(name), .bytes(value))
@@ -73,8 +73,8 @@ package final class SQLiteNotes: NoteStore {
     }
 
     package func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])] {
-        try opened { pool in
-            try pool.look { db in
+        try withPool { pool in
+            try pool.read { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
@@ -88,15 +88,15 @@ package final class SQLiteNotes: NoteStore {
     package func all(
         _ kind: NoteKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
-        try opened { pool in
-            try pool.look { db in
+        try withPool { pool in
+            try pool.read { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     """
                     SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
                     AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
                     """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
-                    .int(Int64(StoreLimits.notesOfOne))
+                    .int(Int64(StoreLimits.notesPerPrefix))
                 ) { ($0.bytes(0), $0.bytes(1)) }
             }
         }
@@ -105,8 +105,8 @@ package final class SQLiteNotes: NoteStore {
     package func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try opened { pool in
-            try pool.look { db in
+        try withPool { pool in
+            try pool.read { db in
                 var found: [(name: [UInt8], value: [UInt8])] = []
                 guard try db.tableExists("note") else { return found }
                 for name in names {
@@ -123,8 +123,8 @@ package final class SQLiteNotes: NoteStore {
     package func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try opened { pool in
-            try pool.look { db in
+        try withPool { pool in
+            try pool.read { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
@@ -136,7 +136,7 @@ package final class SQLiteNotes: NoteStore {
 
     /// The bytes of the file.
     func serialized() throws -> [UInt8] {
-        try opened { pool in
+        try withPool { pool in
             try pool.withWriter { db in
                 var size: sqlite3_int64 = 0
                 guard let bytes = sqlite3_serialize(db.handle, "main", &size, 0) else {
@@ -149,7 +149,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    private func opened<T>(_ body: (DatabasePool) throws -> T) throws -> T {
+    private func withPool<T>(_ body: (DatabasePool) throws -> T) throws -> T {
         do { return try body(pool) } catch {
             throw (error as? SQLError) == .closed
                 ? StoreError.closed : StoreError(translating: error)

@@ -70,7 +70,7 @@ struct LegacyRevocation {
         reason = String(decoding: try reader.short(), as: UTF8.self)
         for _ in 0..<(try reader.u16()) {
             let scope = try reader.scope()
-            let author = Author(node: node, life: Life(try reader.u64()))
+            let author = Author(node: node, generation: WriterGeneration(try reader.u64()))
             ends[scope, default: []].append(Dot(author: author, sequence: try reader.sequence()))
         }
     }

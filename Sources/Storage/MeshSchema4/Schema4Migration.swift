@@ -96,7 +96,7 @@ package struct Schema4Migration {
             throw StoreError.unusable("\(directory.database) has schema \(version), not 4")
         }
         guard try source.owner() == identity.certificate.node else { throw StoreError.otherNode }
-        if let kept = status(backup), kept.st_ino != status(directory.database)?.st_ino {
+        if let existing = status(backup), existing.st_ino != status(directory.database)?.st_ino {
             throw StoreError.unusable("\(backup) is an earlier backup; move it elsewhere first")
         }
     }

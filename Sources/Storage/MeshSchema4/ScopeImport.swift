@@ -19,13 +19,13 @@ struct ScopeImport {
     private var store: StoreReader { writer.reader }
 
     private var policyID: PolicyID {
-        scope.isOfMesh ? .builtIn : policy.id(for: scope.namespace, in: store.identity.root.meshID)
+        scope.isBuiltIn ? .builtIn : policy.id(for: scope.namespace, in: store.identity.root.meshID)
     }
 
     /// - Returns: the number of records copied.
     func run() async throws -> Int {
-        let (commits, ends) = try survey()
-        for (node, ends) in ends { try await introduce(node, ends: ends) }
+        let (commits, ends) = try scan()
+        for (node, ends) in ends { try await addAuthor(node, ends: ends) }
         var previous: [Author: Dot] = [:]
         var pending: [CommitsMessage] = []
         var (copied, flushed) = (0, 0)
@@ -52,7 +52,7 @@ struct ScopeImport {
     ///
     /// Of several log entries under one key, schema 4 showed the earliest. The new store shows the
     /// one that arrived first.
-    private func survey() throws -> (commits: [LegacyDatabase.CommitKey], ends: [NodeID: [Dot]]) {
+    private func scan() throws -> (commits: [LegacyDatabase.CommitKey], ends: [NodeID: [Dot]]) {
         var ends: [Author: Dot] = [:]
         func note(_ dot: Dot) { ends[dot.author] = max(ends[dot.author] ?? dot, dot) }
         for end in try source.logEnds(in: scope) where mayWrite(end) { note(end) }
@@ -86,14 +86,15 @@ struct ScopeImport {
     }
 
     /// Stores a server's `ArchiveIdentity`, and the summary commits that order its logs.
-    private func introduce(_ node: NodeID, ends: [Dot]) async throws {
+    private func addAuthor(_ node: NodeID, ends: [Dot]) async throws {
         guard let certificate = translation.certificates[node] else { return }
         try store.certificates.add(certificate)
         guard policy.merge != .log else { return }
         // A revoked identity may only have the summaries that all of its revocations list.
-        let cuts = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })
-        guard cuts.count <= 1 else { return }
-        try await ingest(translation.seals(of: cuts.first ?? ends, in: scope, policy: policyID))
+        let cutoffs = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })
+        guard cutoffs.count <= 1 else { return }
+        try await ingest(
+            translation.summaries(of: cutoffs.first ?? ends, in: scope, policy: policyID))
     }
 
     private func ingest(_ messages: [CommitsMessage]) async throws {

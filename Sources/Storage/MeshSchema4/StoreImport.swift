@@ -24,7 +24,7 @@ struct StoreImport {
         for server in servers { try store.certificates.add(server) }
         for kind in [NoteKind.address, .departure] {
             for (node, value) in try source.hints(from: kind.rawValue) {
-                try store.notes.keep(kind, node, value: value)
+                try store.notes.put(kind, node, value: value)
             }
         }
         // Before revocations: a server that is revoked itself cannot write afterwards.

@@ -33,7 +33,8 @@ struct Translation {
 
     private func position(of old: Dot) -> Dot {
         let author = Author(
-            node: archive(of: old.author.node).node, life: Life(drawn: old.author.life.value))
+            node: archive(of: old.author.node).node,
+            generation: WriterGeneration(random: old.author.generation.value))
         // Bounded: by the minimum, which only a forged position reaches.
         return Dot(author: author, sequence: 2 * min(old.sequence, Dot.sequenceMax / 4) + 1)
     }
@@ -72,16 +73,18 @@ struct Translation {
     ///
     /// In schema 4 a later incarnation superseded all earlier ones. Summaries can express that, and
     /// they combine, so servers that know different log ends do not contradict each other.
-    func seals(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
+    func summaries(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
         guard let node = ends.first?.author.node else { return [] }
         let archive = archive(of: node)
         let lineage = ends.sorted().map(position).map {
-            Inheritance(life: $0.author.life, through: $0.sequence)
+            Inheritance(generation: $0.author.generation, through: $0.sequence)
         }
         return Self.pairings(of: lineage).map { part in
             // The author is derived without the policy, which may be unknown for a revocation.
-            let author = CommitHeader(sealing: part, of: archive.node, in: scope, policy: .builtIn)
-                .author
+            let author = CommitHeader(
+                summarising: part, of: archive.node, in: scope, policy: .builtIn
+            )
+            .author
             let header = CommitHeader(
                 scope: scope, author: author, first: 1, count: 1, previous: .zero, root: .zero,
                 policy: policy, inherits: part)
@@ -109,20 +112,22 @@ struct Translation {
 
     /// Revokes the server entirely, and its archive identity from the original cutoffs on.
     func revocations(for old: LegacyRevocation) -> [Revocation] {
-        let cuts = old.ends.flatMap { scope, ends in
-            let seals = seals(of: ends, in: scope, policy: .builtIn)
-            return (ends.map(position) + seals.map { Dot(author: $0.author, sequence: 1) }).map {
-                Revocation.Cut(scope: scope, life: $0.author.life, through: $0.sequence)
+        let cutoffs = old.ends.flatMap { scope, ends in
+            let summaries = summaries(of: ends, in: scope, policy: .builtIn)
+            return (ends.map(position) + summaries.map { Dot(author: $0.author, sequence: 1) }).map
+            {
+                Revocation.Cutoff(
+                    scope: scope, generation: $0.author.generation, through: $0.sequence)
             }
         }
-        func sign(_ node: NodeID, _ cuts: [Revocation.Cut]) -> [Revocation] {
-            Revocation.shares(of: cuts, reason: old.reason).map {
+        func sign(_ node: NodeID, _ cutoffs: [Revocation.Cutoff]) -> [Revocation] {
+            Revocation.parts(of: cutoffs, reason: old.reason).map {
                 Revocation(
                     of: node, created: old.created, reason: old.reason, span: $0.span,
-                    cuts: $0.cuts, key: keys.revoke, mesh: mesh)
+                    cutoffs: $0.cutoffs, key: keys.revoke, mesh: mesh)
             }
         }
-        return sign(archive(of: old.node).node, cuts) + sign(old.node, [])
+        return sign(archive(of: old.node).node, cutoffs) + sign(old.node, [])
     }
 
     /// Signs the policy in a record of `_mesh`; nil if malformed. Other records are unchanged.

@@ -28,7 +28,7 @@ package struct IssuedTicket {
         serial = ticket.serial
         created = ticket.serial.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
         (site, node) = (ticket.site, ticket.node)
-        document = Honours.name(of: ticket.body, for: .ticket)
+        document = Allowlist.entry(of: ticket.body, for: .ticket)
     }
 
     package init?(line: Substring) {

@@ -26,7 +26,7 @@ package struct TicketOrder {
     }
 
     /// Why the order is invalid; nil if it is valid.
-    package var fault: String? {
+    package var problem: String? {
         for name in [site, node] + groups where !Name.isValid(name) {
             return
                 "'\(name)' is not a valid name: use up to 63 ASCII letters, digits, '.', '_' and '-'"

@@ -23,21 +23,21 @@ package final class CommitNotifier: Sendable {
     package init() {}
 
     /// Calls `listener` for each later commit, once that commit is readable.
-    package func listen(_ hear: @escaping @Sendable (Notice) -> Void) {
-        listeners.withLock { $0.append(hear) }
+    package func listen(_ listener: @escaping @Sendable (Notice) -> Void) {
+        listeners.withLock { $0.append(listener) }
     }
 
     /// A backend must call this in commit order.
-    package func publish(_ committed: Committed, under lease: WriterLease) {
+    package func publish(_ committed: CommittedTransaction, under lease: WriterLease) {
         guard committed.hasChanged else { return }
         let notice = last.withLock { last in
-            let known = last?.lease == lease.number ? last?.epoch : nil
+            let lastEpoch = last?.lease == lease.number ? last?.epoch : nil
             let notice = Notice(
                 lease: lease.number, feed: committed.feed,
-                epoch: committed.conclusion.epoch ?? known ?? lease.start.epoch)
+                epoch: committed.outcome.epoch ?? lastEpoch ?? lease.start.epoch)
             last = notice
             return notice
         }
-        for hear in listeners.withLock({ $0 }) { hear(notice) }
+        for listener in listeners.withLock({ $0 }) { listener(notice) }
     }
 }

@@ -31,7 +31,7 @@ package struct CommitStreams: Sendable {
             try store.recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
         case .backfill, .dots, .commits, .evidence, .losers: break
         }
-        var missing: Set<Damage> = []
+        var missing: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
             var reader = StreamReader(snapshot: snapshot)
             defer { missing = reader.missing }
@@ -41,7 +41,7 @@ package struct CommitStreams: Sendable {
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
             case .history(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
-                let certificates = try snapshot.facts(.certificates(of: author.node)).certificates
+                let certificates = try snapshot.fetch(.certificates(of: author.node)).certificates
                 reader.includesHistory =
                     certificates[author.node]?.first?.ticket
                     .sharesClients(with: store.identity.certificate.ticket) ?? false
@@ -58,15 +58,15 @@ package struct CommitStreams: Sendable {
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.dots(log, entries), of: log)
-            case .commits(let scope, let author, let places, let withRecords):
-                return try reader.naming(
+            case .commits(let scope, let author, let sequences, let withRecords):
+                return try reader.withDependencies(
                     try reader.commits(
-                        LogName(scope: scope, author: author), places,
+                        LogName(scope: scope, author: author), sequences,
                         keeping: withRecords ? nil : []))
             case .evidence(let scope, let author):
                 return try reader.evidence(LogName(scope: scope, author: author))
             case .losers(let node, let number):
-                return try reader.naming(try reader.losers(of: node, after: number))
+                return try reader.withDependencies(try reader.losers(of: node, after: number))
             }
         }
         store.quarantine(missing)
@@ -78,7 +78,7 @@ package struct CommitStreams: Sendable {
 struct StreamReader {
     let snapshot: any RecordSnapshot
     /// Rows that are absent although their commit's proof includes them.
-    private(set) var missing: Set<Damage> = []
+    private(set) var missing: Set<CorruptItem> = []
 
     /// Whether superseded records are read too if they carry idempotency keys.
     var includesHistory = false
@@ -93,26 +93,26 @@ struct StreamReader {
         while page.commits.isEmpty, let next = page.next {
             page = try snapshot.commits(of: log, after: next, limit: StoreLimits.commitsPerRead)
         }
-        let held = page.commits.filter { $0.header.first <= end.frontier }
-        let isWhole = page.next == nil
+        let stored = page.commits.filter { $0.header.first <= end.frontier }
+        let isLastPage = page.next == nil
         var commits: [Commit] = []
         var bytes = 0
-        var seen = 0
-        for one in held {
-            let commit = try load(one, keeping: nil)
+        var examined = 0
+        for candidate in stored {
+            let commit = try load(candidate, keeping: nil)
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
-            seen += 1
+            examined += 1
             // Skip commits without live records, except the last of a page and the first. The first
             // links to the previous commit, or says what its writer generation inherited.
             let isNeeded =
-                one.header.first <= after + 1 || (seen == held.count && !isWhole)
+                candidate.header.first <= after + 1 || (examined == stored.count && !isLastPage)
             if commit.records.isEmpty, !isNeeded { continue }
             commits.append(commit)
             bytes += size
         }
         var through = commits.last?.header.last ?? after
-        if seen < held.count || !isWhole {
+        if examined < stored.count || !isLastPage {
             chunk.rest = .tail(log.scope, log.author, after: through)
         } else if through < end.frontier, commits.isEmpty || end.header.first > through {
             // No live record follows, so send the last header to prove where the log ends. If the
@@ -145,37 +145,37 @@ struct StreamReader {
             entry.bits.offsets.map { entry.leaf * DigestTree.leafSpan + 1 + UInt64($0) }
         }[...]
         var bytes = 0
-        var looked = 0
+        var examined = 0
         while let sequence = wanted.first {
-            looked += 1
-            guard bytes < SyncTuning.commitsBytes, looked <= StoreLimits.dotsPerRead else {
+            examined += 1
+            guard bytes < SyncTuning.commitsBytes, examined <= StoreLimits.dotsPerRead else {
                 chunk.rest = .dots(log.scope, log.author, SyncPart.entries(wanted))
                 break
             }
-            guard let held = try snapshot.commit(of: log, holding: sequence) else {
+            guard let stored = try snapshot.commit(of: log, holding: sequence) else {
                 wanted.removeFirst()
                 continue
             }
-            let here = Set(wanted.prefix { $0 <= held.header.last })
-            wanted = wanted.dropFirst(here.count)
-            let commit = try load(held, keeping: here)
+            let inCommit = Set(wanted.prefix { $0 <= stored.header.last })
+            wanted = wanted.dropFirst(inCommit.count)
+            let commit = try load(stored, keeping: inCommit)
             if commit.records.isEmpty { continue }
             bytes += commit.records.reduce(256) { $0 + $1.count + 4 }
-            chunk.messages.append(filling(log, commit))
+            chunk.messages.append(backfill(log, commit))
         }
         return chunk
     }
 
     mutating func commits(
-        _ log: LogName, _ places: [UInt64], keeping wanted: Set<UInt64>?
+        _ log: LogName, _ sequences: [UInt64], keeping wanted: Set<UInt64>?
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
-        for place in places.prefix(StoreLimits.commitsPerRead) {
-            if let held = try snapshot.commit(of: log, holding: place) {
-                chunk.messages.append(filling(log, try load(held, keeping: wanted)))
-            } else if let end = try snapshot.end(of: log), end.header.range.contains(place) {
+        for sequence in sequences.prefix(StoreLimits.commitsPerRead) {
+            if let stored = try snapshot.commit(of: log, holding: sequence) {
+                chunk.messages.append(backfill(log, try load(stored, keeping: wanted)))
+            } else if let end = try snapshot.end(of: log), end.header.range.contains(sequence) {
                 // All its records are superseded, so only the header is stored.
-                chunk.messages.append(bare(log, end.header, signature: end.signature))
+                chunk.messages.append(headerOnly(log, end.header, signature: end.signature))
             }
         }
         return chunk
@@ -185,10 +185,10 @@ struct StreamReader {
         var chunk = StreamChunk()
         var (bytes, last) = (0, number)
         let page = try snapshot.losers(of: node, after: number, limit: StoreLimits.losersPerRead)
-        for one in page where bytes < SyncTuning.commitsBytes {
-            last = one.number
-            guard let message = one.message else { continue }
-            let before = try reminder(before: message)
+        for loser in page where bytes < SyncTuning.commitsBytes {
+            last = loser.number
+            guard let message = loser.message else { continue }
+            let before = try forkProof(before: message)
             chunk.messages += before + [message]
             bytes += before.reduce(0) { $0 + $1.encoded.count }
             bytes += message.commits.reduce(256) { $0 + $1.records.reduce(0) { $0 + $1.count } }
@@ -199,37 +199,37 @@ struct StreamReader {
 
     /// The headers that show an author that its commit has lost a fork: the log's ends and the
     /// winners. It may have dropped a log without live records, and anti-entropy skips those.
-    private func reminder(before loser: CommitsMessage) throws -> [CommitsMessage] {
+    private func forkProof(before loser: CommitsMessage) throws -> [CommitsMessage] {
         let log = loser.log
-        guard try snapshot.firstTold(of: log, after: 0, limit: 1).position == nil,
+        guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
             let first = try snapshot.commit(of: log, holding: 1),
             let end = try snapshot.end(of: log)
         else { return [] }
-        var ends = bare(log, first.header, signature: first.signature).commits
+        var ends = headerOnly(log, first.header, signature: first.signature).commits
         if end.header.first > first.header.last {
-            ends += bare(log, end.header, signature: end.signature).commits
+            ends += headerOnly(log, end.header, signature: end.signature).commits
         }
         guard ends.last?.header.last == end.frontier else { return [] }
         let run = CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: end.frontier, commits: ends)
-        var needs = Needs()
-        needs.proofs[log] = loser.commits.map(\.header.range)
-        let winners = try snapshot.facts(needs).commits[log] ?? []
-        return [run] + winners.map { bare(log, $0.header, signature: $0.signature) }
+        var reads = ReadSet()
+        reads.proofs[log] = loser.commits.map(\.header.range)
+        let winners = try snapshot.fetch(reads).commits[log] ?? []
+        return [run] + winners.map { headerOnly(log, $0.header, signature: $0.signature) }
     }
 
     func evidence(_ log: LogName) throws -> StreamChunk {
         var chunk = StreamChunk()
         chunk.messages = try snapshot.evidence(of: log).map {
-            bare(log, $0.header, signature: $0.signature)
+            headerOnly(log, $0.header, signature: $0.signature)
         }
         return chunk
     }
 
-    private func bare(
+    private func headerOnly(
         _ log: LogName, _ header: CommitHeader, signature: Signature
     ) -> CommitsMessage {
-        filling(
+        backfill(
             log,
             Commit(
                 header: header, signature: signature, proof: CommitProof(noneOf: header),
@@ -239,7 +239,7 @@ struct StreamReader {
     /// Adds the headers that prove a fork of the log, and those of `withDependencies`.
     func withEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
-        var chunk = try naming(chunk)
+        var chunk = try withDependencies(chunk)
         chunk.messages += try evidence(log).messages
         return chunk
     }
@@ -248,66 +248,67 @@ struct StreamReader {
     /// beyond the stored logs. The peer would otherwise wait for commits that are lost or delayed.
     ///
     /// The first records' dependencies come first, so that the peer progresses despite the limit.
-    func naming(_ chunk: StreamChunk) throws -> StreamChunk {
-        var before: [CommitsMessage] = []
+    func withDependencies(_ chunk: StreamChunk) throws -> StreamChunk {
+        var proofs: [CommitsMessage] = []
         var seen: Set<LogName> = []
-        var shown: [Scope: Set<Author>] = [:]
+        var authorsWithEvidence: [Scope: Set<Author>] = [:]
         // Lineage summaries have no dependencies, and prepending their own evidence would cause an
         // endless exchange.
-        for message in chunk.messages where !message.author.life.isSeal {
+        for message in chunk.messages where !message.author.generation.isSummary {
             let scope = message.scope
-            if shown[scope] == nil {
-                shown[scope] = Set(try snapshot.logsWithEvidence(in: scope).map(\.author))
+            if authorsWithEvidence[scope] == nil {
+                authorsWithEvidence[scope] = Set(
+                    try snapshot.logsWithEvidence(in: scope).map(\.author))
             }
-            guard let authors = shown[scope], !authors.isEmpty else { continue }
-            let places = named(by: message)
+            guard let authors = authorsWithEvidence[scope], !authors.isEmpty else { continue }
+            let referenced = dependencies(of: message)
             // Proof that a node's summary has forked frees the peer from waiting for that node's
             // logs.
-            for seal in authors.filter(\.life.isSeal).sorted()
-            where places.contains(where: { $0.author.node == seal.node }) {
-                let log = LogName(scope: scope, author: seal)
-                guard before.count < StoreLimits.evidencePerRead, seen.insert(log).inserted else {
+            for summary in authors.filter(\.generation.isSummary).sorted()
+            where referenced.contains(where: { $0.author.node == summary.node }) {
+                let log = LogName(scope: scope, author: summary)
+                guard proofs.count < StoreLimits.evidencePerRead, seen.insert(log).inserted else {
                     continue
                 }
-                before += try evidence(log).messages
+                proofs += try evidence(log).messages
             }
-            for dot in places where authors.contains(dot.author) {
+            for dot in referenced where authors.contains(dot.author) {
                 let log = LogName(scope: scope, author: dot.author)
-                guard before.count < StoreLimits.evidencePerRead,
+                guard proofs.count < StoreLimits.evidencePerRead,
                     try snapshot.end(of: log)?.frontier ?? 0 < dot.sequence,
                     seen.insert(log).inserted,
                     let furthest = try snapshot.evidence(of: log)
                         .max(by: { $0.header.last < $1.header.last })
                 else { continue }
-                before.append(bare(log, furthest.header, signature: furthest.signature))
+                proofs.append(headerOnly(log, furthest.header, signature: furthest.signature))
             }
         }
         var chunk = chunk
-        chunk.messages = before + chunk.messages
+        chunk.messages = proofs + chunk.messages
         return chunk
     }
 
-    private func named(by message: CommitsMessage) -> [Dot] {
+    private func dependencies(of message: CommitsMessage) -> [Dot] {
         message.commits.flatMap { commit in
             commit.header.inheritedEnds
                 + commit.records.flatMap { (try? Record(decoding: $0))?.context.dots ?? [] }
         }
     }
 
-    private func filling(_ log: LogName, _ commit: Commit) -> CommitsMessage {
+    private func backfill(_ log: LogName, _ commit: Commit) -> CommitsMessage {
         CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])
     }
 
     /// Loads a commit with its live records, or only those in `wanted` if that is given.
-    mutating func load(_ held: HeldCommit, keeping wanted: Set<UInt64>?) throws -> Commit {
-        let header = held.header
+    mutating func load(_ stored: HeldCommit, keeping wanted: Set<UInt64>?) throws -> Commit {
+        let header = stored.header
         var records: [[UInt8]] = []
         var dropped: [Int: Digest] = [:]
-        var lacking = Set(held.proof.presentOffsets)
+        var missingOffsets = Set(stored.proof.presentOffsets)
         for row in try snapshot.rows(of: header.log, in: header.range) {
             let offset = header.offset(of: row.sequence)
-            guard lacking.remove(offset) != nil else { continue }
+            guard missingOffsets.remove(offset) != nil else { continue }
             let isSent =
                 row.isLive
                 || includesHistory
@@ -318,17 +319,17 @@ struct StreamReader {
                 dropped[offset] = row.id
             }
         }
-        guard lacking.isEmpty else {
+        guard missingOffsets.isEmpty else {
             // Rows are lost or corrupt. Until they are repaired, the others have no Merkle proof.
-            for offset in lacking {
+            for offset in missingOffsets {
                 missing.insert(.record(header.log, header.sequence(at: offset)))
             }
             return Commit(
-                header: header, signature: held.signature, proof: CommitProof(noneOf: header),
+                header: header, signature: stored.signature, proof: CommitProof(noneOf: header),
                 records: [])
         }
         return Commit(
-            header: header, signature: held.signature, proof: held.proof.dropping(dropped),
+            header: header, signature: stored.signature, proof: stored.proof.dropping(dropped),
             records: records)
     }
 }

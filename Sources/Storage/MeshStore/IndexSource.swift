@@ -24,7 +24,7 @@ package protocol IndexSource: Sendable {
     func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState]
 
     func changes(
-        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
+        after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition)
 
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?

@@ -10,15 +10,15 @@ internal import Synchronization
 /// Caches the lists of commit hashes that make up an `Inventory`. A list is named by its hash, so
 /// an entry never becomes stale.
 package final class InventoryCache: Sendable {
-    private let known = Mutex(BoundedCache<[[UInt8]], [[UInt8]]>(capacity: 64))
+    private let cache = Mutex(BoundedCache<[[UInt8]], [[UInt8]]>(capacity: 64))
 
     package init() {}
 
     func find(_ names: [[UInt8]], _ read: () throws -> [[UInt8]]) rethrows -> [[UInt8]]? {
-        if let lists = known.withLock({ $0[names] }) { return lists }
+        if let lists = cache.withLock({ $0[names] }) { return lists }
         let lists = try read()
         guard lists.count == names.count else { return nil }
-        known.withLock { $0[names] = lists }
+        cache.withLock { $0[names] = lists }
         return lists
     }
 }
@@ -28,13 +28,13 @@ extension RecordSnapshot {
     private var pageSize: Int { 512 }
 
     /// Loads the inventories that a transaction has requested, and the commits that they omit.
-    package func addInventories(_ needs: Needs, _ facts: inout Facts) throws {
-        for log in needs.inventories where facts.revoked.contains(log.author.node) {
-            facts.inventories[log] = try inventory(of: log, facts.revoked)
+    package func addInventories(_ reads: ReadSet, _ results: inout ReadResults) throws {
+        for log in reads.inventories where results.revoked.contains(log.author.node) {
+            results.inventories[log] = try inventory(of: log, results.revoked)
         }
-        for log in needs.strays {
-            guard let inventory = try inventory(of: log, facts.revoked) else { continue }
-            facts.strays[log] = try headers(of: log).strays(by: inventory, in: mesh)
+        for log in reads.unlisted {
+            guard let inventory = try inventory(of: log, results.revoked) else { continue }
+            results.unlisted[log] = try headers(of: log).unlisted(by: inventory, in: mesh)
         }
     }
 
@@ -55,8 +55,8 @@ extension RecordSnapshot {
     func headers(of log: LogName) throws -> HeldHeaders {
         var all: [CommitHeader] = []
         var after: UInt64? = 0
-        while let place = after {
-            let page = try commits(of: log, after: place, limit: pageSize)
+        while let sequence = after {
+            let page = try commits(of: log, after: sequence, limit: pageSize)
             all += page.commits.map(\.header)
             after = page.next
         }

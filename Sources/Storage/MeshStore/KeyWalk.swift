@@ -34,12 +34,12 @@ package struct KeyWalk: Sendable {
 
     /// Leaves out the keys that the walk would reach before this one.
     package mutating func start(at key: [UInt8]) {
-        if descends { keep(before: key + [0]) } else { keep(from: key) }
+        if descends { narrow(before: key + [0]) } else { narrow(from: key) }
     }
 
     /// Leaves out the keys that the walk would reach after this one.
     package mutating func stop(after key: [UInt8]) {
-        if descends { keep(from: key) } else { keep(before: key + [0]) }
+        if descends { narrow(from: key) } else { narrow(before: key + [0]) }
     }
 
     /// The next keys that have values. There may be none although the walk is not finished.
@@ -49,11 +49,11 @@ package struct KeyWalk: Sendable {
         let states: [KeyState]
         // The closure changes copies, so that a failed read loses no keys.
         (states, self, budget) = try store.read(allOf: scope) { [self, budget] snapshot in
-            var (states, walk, left): ([KeyState], KeyWalk, Budget) = ([], self, budget)
-            while !walk.isFinished, !left.isSpent {
-                states += try walk.step(scope, in: snapshot, budget: &left)
+            var (states, walk, remaining): ([KeyState], KeyWalk, Budget) = ([], self, budget)
+            while !walk.isFinished, !remaining.isSpent {
+                states += try walk.step(scope, in: snapshot, budget: &remaining)
             }
-            return (states, walk, left)
+            return (states, walk, remaining)
         }
         return states
     }
@@ -61,7 +61,7 @@ package struct KeyWalk: Sendable {
     private mutating func step(
         _ scope: Scope, in snapshot: any RecordSnapshot, budget: inout Budget
     ) throws -> [KeyState] {
-        if !descends, try snapshot.hasFileParts(in: scope, from: low) { keep(from: FilePart.end) }
+        if !descends, try snapshot.hasFileParts(in: scope, from: low) { narrow(from: FilePart.end) }
         let entries: [Entry] = try nextEntries(of: scope, in: snapshot)
         budget.keys -= max(entries.count, 1)
         var states: [KeyState] = []
@@ -98,17 +98,17 @@ package struct KeyWalk: Sendable {
     private mutating func pass(_ key: [UInt8]) {
         let isPart: Bool = key.starts(with: FilePart.prefix)
         if descends {
-            keep(before: isPart ? FilePart.prefix : key)
+            narrow(before: isPart ? FilePart.prefix : key)
         } else {
-            keep(from: isPart ? FilePart.end : key + [0])
+            narrow(from: isPart ? FilePart.end : key + [0])
         }
     }
 
-    private mutating func keep(from key: [UInt8]) {
+    private mutating func narrow(from key: [UInt8]) {
         if low.lexicographicallyPrecedes(key) { low = key }
     }
 
-    private mutating func keep(before key: [UInt8]) {
+    private mutating func narrow(before key: [UInt8]) {
         if key.lexicographicallyPrecedes(high) { high = key }
     }
 }

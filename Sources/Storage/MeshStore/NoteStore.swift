@@ -37,13 +37,13 @@ package enum NoteKind: String, CaseIterable, Sendable {
 /// An unreadable note counts as absent.
 package protocol NoteStore: Sendable {
     /// Stores a note; nil deletes it.
-    func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws
+    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws
 
     /// Stores several notes in one transaction.
-    func keep(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws
+    func put(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws
 
     /// Stores a note unless one of that name exists.
-    func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
+    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
 
     /// Every note of a kind, ordered by name. There are a few for each known server or log.
     func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])]
@@ -62,7 +62,7 @@ package protocol NoteStore: Sendable {
     /// Deletes some notes and stores others, in one transaction.
     func update(
         _ kind: NoteKind, removing names: [[UInt8]],
-        keeping notes: [(name: [UInt8], value: [UInt8])]) throws
+        putting notes: [(name: [UInt8], value: [UInt8])]) throws
 
     /// Closes the notes; later calls throw `StoreError.closed`.
     func close()

@@ -9,16 +9,16 @@ internal import Synchronization
 final class ProcessState: Sendable {
     /// How many earlier writer generations of this process are remembered. A generation is a period
     /// in which the node appends to the same logs. It ends if a clone writes to them.
-    private static let livesMax: Int = 64
+    private static let generationsMax: Int = 64
 
     struct Values {
-        var life: Life
+        var generation: WriterGeneration
         /// How many sequence numbers this writer generation has used.
         var written: UInt64
         var epoch: [UInt8]
         var wasRolledBack: Bool
-        var earlier: [Life] = []
-        var pulse: Pulse = Pulse()
+        var earlierGenerations: [WriterGeneration] = []
+        var jumpDetector: ClockJumpDetector = ClockJumpDetector()
         var vmClock: VMClock?
         /// Whether the hypervisor has reported a restore since the last transaction began.
         var isRestored: Bool = false
@@ -35,19 +35,19 @@ final class ProcessState: Sendable {
 
     let random: @Sendable (Int) -> [UInt8]
     private let wall: @Sendable () -> UInt64
-    private let machine: (any MachineMemory)?
+    private let markStore: (any StartMarkStore)?
     private let values: Mutex<Values>
 
     init(
-        _ start: StartDecision, wasRolledBack: Bool, machine: (any MachineMemory)?,
+        _ start: StartDecision, wasRolledBack: Bool, markStore: (any StartMarkStore)?,
         random: @escaping @Sendable (Int) -> [UInt8], wall: @escaping @Sendable () -> UInt64
     ) {
         self.random = random
         self.wall = wall
-        self.machine = machine
+        self.markStore = markStore
         values = Mutex(
             Values(
-                life: start.life, written: start.written, epoch: start.epoch,
+                generation: start.generation, written: start.written, epoch: start.epoch,
                 wasRolledBack: wasRolledBack))
     }
 
@@ -77,14 +77,14 @@ final class ProcessState: Sendable {
         // virtual machine must not share them, so none are drawn in advance.
         let bits = random(16)
         // A machine that is restored twice may draw the same bits twice.
-        let spare = Life(drawn: UInt64(littleEndianBytes: bits) ^ now)
+        let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
         return values.withLock { values in
             if values.isRestored { values.wasRolledBack = true }
             values.isRestored = false
             var input = RuleInput(
-                life: values.life, earlier: values.earlier,
-                hasSkipped: values.pulse.beginTransaction(at: wall()),
-                isFeedAhead: feedEnd >= FeedPosition(at: now), spareLife: spare,
+                generation: values.generation, earlierGenerations: values.earlierGenerations,
+                hasClockJumped: values.jumpDetector.beginTransaction(at: wall()),
+                isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: spare,
                 spareEpoch: Array(bits.suffix(8)), stamp: values.stamp, wall: now,
                 rights: rights.directory)
             input.deferredClaims = values.deferredClaims
@@ -98,49 +98,52 @@ final class ProcessState: Sendable {
     }
 
     /// Takes over what a committed transaction leaves for the next.
-    func adopt(_ conclusion: Conclusion) {
+    func adopt(_ outcome: TransactionResult) {
         values.withLock { values in
-            if conclusion.life != values.life {
-                if !values.pulse.endLife() {
-                    values.earlier = (values.earlier + [values.life]).suffix(Self.livesMax)
+            if outcome.generation != values.generation {
+                if !values.jumpDetector.endGeneration() {
+                    values.earlierGenerations = (values.earlierGenerations + [values.generation])
+                        .suffix(Self.generationsMax)
                 }
-                values.life = conclusion.life
+                values.generation = outcome.generation
                 values.written = 0
             }
-            for message in conclusion.committed where message.author.life == values.life {
+            for message in outcome.committed where message.author.generation == values.generation {
                 // Bounded: this process has written each of these sequence numbers.
                 values.written += message.through - message.after
             }
-            values.epoch = conclusion.epoch ?? values.epoch
-            values.stamp = conclusion.stamp
+            values.epoch = outcome.epoch ?? values.epoch
+            values.stamp = outcome.stamp
             values.wasRolledBack = false
-            values.deferredClaims = conclusion.deferredClaims
-            values.historyGaps = conclusion.historyGaps
-            values.ruleCache = conclusion.cache
-            values.findings.add(conclusion.findings)
-            values.incidentRevisions.note(conclusion.touched)
+            values.deferredClaims = outcome.deferredClaims
+            values.historyGaps = outcome.historyGaps
+            values.ruleCache = outcome.cache
+            values.findings.add(outcome.findings)
+            values.incidentRevisions.note(outcome.touched)
         }
     }
 
     // MARK: Detecting rollbacks
 
     /// Records how far the store has come, so that the next process can detect a rollback.
-    func leaveMark(at position: FeedPosition) {
+    func saveStartMark(at position: FeedPosition) {
         values.withLock {
             let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
-            machine?.write($0.pulse.hasSkipped ? .none : mark)
+            markStore?.write($0.jumpDetector.hasClockJumped ? .none : mark)
         }
     }
 
     /// Clears the start mark if a clock jump or the hypervisor suggests a pause or a restore.
-    func beat(at wall: UInt64) {
-        values.withLock { if $0.pulse.beat(at: wall) || $0.isRestored { machine?.write(.none) } }
+    func heartbeat(at wall: UInt64) {
+        values.withLock {
+            if $0.jumpDetector.tick(at: wall) || $0.isRestored { markStore?.write(.none) }
+        }
     }
 
     func attach(_ clock: VMClock) {
         values.withLock {
             $0.vmClock = clock
-            _ = $0.pulse.observe(machineGeneration: clock.generation)
+            _ = $0.jumpDetector.observe(machineGeneration: clock.generation)
         }
     }
 
@@ -149,7 +152,9 @@ final class ProcessState: Sendable {
     /// - Parameter onRestore: runs under the lock, so that no transaction begins in between.
     func observeRestore(_ onRestore: () -> Void) -> Bool {
         values.withLock {
-            guard $0.pulse.observe(machineGeneration: $0.vmClock?.generation) else { return false }
+            guard $0.jumpDetector.observe(machineGeneration: $0.vmClock?.generation) else {
+                return false
+            }
             $0.isRestored = true
             onRestore()
             return true

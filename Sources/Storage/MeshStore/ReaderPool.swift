@@ -8,7 +8,7 @@ internal import Synchronization
 /// A task that reads prefers this executor (SE-0417). A slow disk then holds up neither an event
 /// loop nor Swift's shared pool, on which links are dialled. A task has at most one job waiting, so
 /// the limits of connections and feeds bound the queue.
-package final class Readers: TaskExecutor {
+package final class ReaderPool: TaskExecutor {
     private struct State {
         var jobs: ArraySlice<UnownedJob> = []
         var idle: [DispatchQueue] = []

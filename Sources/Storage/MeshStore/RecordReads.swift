@@ -64,12 +64,12 @@ extension RecordSnapshot {
 
     /// A page of the feed. See `StoreReader.changes`.
     func changes(
-        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
+        after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         var reached = position
         var states: [KeyName: KeyState?] = [:]
         func state(of name: KeyName) throws -> KeyState? {
-            guard showsState(name.scope) else { return nil }
+            guard includesState(name.scope) else { return nil }
             if let known = states[name] { return known }
             let state = try self.state(of: name)
             states[name] = .some(state)
@@ -120,14 +120,14 @@ extension RecordSnapshot {
 }
 
 /// The range of the change feed that one transaction has added.
-package struct FeedNews: Sendable {
+package struct FeedUpdate: Sendable {
     package let after: FeedPosition
     package let through: FeedPosition
     /// Covers every entry between the two positions.
     package let touched: TouchedKeys
 
     /// Whether a system namespace has changed.
-    package var touchesMesh: Bool { touched.touchesMesh }
+    package var touchesMesh: Bool { touched.touchesSystemScopes }
 }
 
 extension StoreReader {
@@ -135,10 +135,10 @@ extension StoreReader {
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try CacheOnly.willBlock()
         assert(observers.mayWait(), "an event loop must not read the database")
-        let (result, damage) = try records.read { snapshot in
-            (try body(snapshot), snapshot.damage)
+        let (result, corruptItems) = try records.read { snapshot in
+            (try body(snapshot), snapshot.corruptItems)
         }
-        quarantine(damage)
+        quarantine(corruptItems)
         return result
     }
 
@@ -152,10 +152,10 @@ extension StoreReader {
     }
 
     /// Reads a snapshot whose anti-entropy digests are up to date.
-    package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+    package func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         try CacheOnly.willBlock()
         assert(observers.mayWait(), "an event loop must not read the database")
-        return try records.consult(body)
+        return try records.readDigests(body)
     }
 
     /// The state of a key; nil if it has no live versions. It is cached until the key changes.
@@ -163,7 +163,7 @@ extension StoreReader {
         let name = KeyName(scope: scope, key: key)
         let entry = caches.keys.lookUp(key, in: scope)
         if let known = entry.value { return known }
-        let (state, isIntact) = try read { (try $0.state(of: name), $0.damage.isEmpty) }
+        let (state, isIntact) = try read { (try $0.state(of: name), $0.corruptItems.isEmpty) }
         // A key that corruption hides is read again, so that its scope counts as under repair.
         if state != nil || isIntact { caches.keys.fill(entry, with: state, for: key, in: scope) }
         return state
@@ -222,22 +222,22 @@ extension StoreReader {
         isLast: (KeyState) -> Bool = { _ in false }
     ) throws -> (states: [KeyState], next: RecordKey?) {
         try read(allOf: scope) { snapshot in
-            let look = try snapshot.contested(
-                in: scope, after: after?.utf8 ?? [], limit: StoreLimits.keysPerLook)
+            let scan = try snapshot.keysWithSiblings(
+                in: scope, after: after?.utf8 ?? [], limit: StoreLimits.keysPerConflictScan)
             var states: [KeyState] = []
-            for (index, bytes) in look.keys.enumerated() {
+            for (index, bytes) in scan.keys.enumerated() {
                 guard let key = try? RecordKey(validating: bytes) else { continue }
-                var isFull = index + 1 == StoreLimits.statesPerLook
+                var isFull = index + 1 == StoreLimits.statesPerConflictScan
                 if !FilePart.isPart(key),
                     let state = try snapshot.state(of: KeyName(scope: scope, key: key)),
-                    state.isContested || (includesLogs && state.listed.count > 1)
+                    state.hasConflict || (includesLogs && state.listed.count > 1)
                 {
                     states.append(state)
                     isFull = isLast(state) || isFull || states.count == limit
                 }
-                if isFull, index + 1 < look.keys.count || look.next != nil { return (states, key) }
+                if isFull, index + 1 < scan.keys.count || scan.next != nil { return (states, key) }
             }
-            return (states, try look.next.map { try RecordKey(validating: $0) })
+            return (states, try scan.next.map { try RecordKey(validating: $0) })
         }
     }
 
@@ -247,14 +247,14 @@ extension StoreReader {
     /// - Parameter showsState: selects the scopes for which each key's current state is loaded too,
     ///   from the same snapshot.
     package func changes(
-        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool = { _ in false }
+        after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool = { _ in false }
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
-        try read { try $0.changes(after: position, limit: limit, showsState: showsState) }
+        try read { try $0.changes(after: position, limit: limit, includesState: includesState) }
     }
 
     /// The position at which a consumer's cursor resumes; nil if it must list the records again.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
-        purging.hasOutrun(position) ? nil : try read { try $0.resume(position, of: epoch) }
+        purging.isBeforeHorizon(position) ? nil : try read { try $0.resume(position, of: epoch) }
     }
 
     package func scopes() throws -> [Scope] { try read { try $0.scopes() } }
@@ -273,7 +273,7 @@ extension StoreReader {
     package func diskBytes() throws -> Int { try read { try $0.byteCount() } }
 
     /// The number of lost records that must be fetched again.
-    package func damageCount(in scope: Scope? = nil) throws -> Int {
+    package func lostRecordCount(in scope: Scope? = nil) throws -> Int {
         try read { try $0.holeCount(in: scope) }
     }
 }

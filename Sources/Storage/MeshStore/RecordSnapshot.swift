@@ -9,13 +9,13 @@ package import MeshTrust
 /// One entry of the change feed.
 package enum FeedEntry: Sendable {
     /// A version became live.
-    case came(Scope, HeldVersion, at: FeedPosition)
+    case added(Scope, HeldVersion, at: FeedPosition)
     /// A key lost versions without a successor, for example by a revocation, a fork or corruption.
-    case went(KeyName, at: FeedPosition)
+    case removed(KeyName, at: FeedPosition)
 
     package var position: FeedPosition {
         switch self {
-        case .came(_, _, let position), .went(_, let position): position
+        case .added(_, _, let position), .removed(_, let position): position
         }
     }
 }
@@ -29,7 +29,7 @@ package protocol RecordSnapshot: RecordIndex {
     var inventories: InventoryCache { get }
 
     /// Performs a batch of reads for the storage rules.
-    func facts(_ needs: Needs) throws -> Facts
+    func fetch(_ reads: ReadSet) throws -> ReadResults
 
     /// The live versions of a key, with their feed positions.
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)]
@@ -54,7 +54,7 @@ package protocol RecordSnapshot: RecordIndex {
     ///
     /// - Parameter limit: the number of keys to examine, whether or not they match.
     /// - Returns: the keys, and the next call's `start`, which is nil at the end.
-    func contested(
+    func keysWithSiblings(
         in scope: Scope, after start: [UInt8], limit: Int
     ) throws -> (keys: [[UInt8]], next: [UInt8]?)
 
@@ -71,13 +71,13 @@ package protocol RecordSnapshot: RecordIndex {
     ) throws -> [(held: HeldVersion, position: FeedPosition)]
 
     /// The last sequence number of each log that the scope's lineage summaries list.
-    func sealedLogs(in scope: Scope) throws -> [Author: UInt64]
+    func summarisedLogs(in scope: Scope) throws -> [Author: UInt64]
 
     /// The earliest feed position among a log's live records after a sequence number.
     ///
     /// - Parameter limit: the number of records to examine.
     /// - Returns: the position, or nil if there are no such records, and the number examined.
-    func firstTold(
+    func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int)
 
@@ -147,21 +147,21 @@ package protocol RecordSnapshot: RecordIndex {
     func revocations() throws -> [Revocation]
 
     /// The nodes whose certificates are all signed by retired keys.
-    func retired() throws -> [NodeID]
+    func retiredNodes() throws -> [NodeID]
 
     /// The certificates that are signed by retired keys.
     func retiredCertificates() throws -> [Certificate]
 
     /// A value of local metadata, which is written in the same transactions as the records.
-    func mark(_ name: String) throws -> [UInt8]?
+    func metadata(_ name: String) throws -> [UInt8]?
 
     /// The position of the last of the oldest `limit` removal entries up to a feed position.
-    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition?
+    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition?
 
     func byteCount() throws -> Int
 
     /// The corruption that this snapshot's reads have found so far.
-    var damage: Set<Damage> { get }
+    var corruptItems: Set<CorruptItem> { get }
 }
 
 /// The scrubber's position among the stored commits.

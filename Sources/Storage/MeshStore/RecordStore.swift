@@ -17,37 +17,38 @@ package protocol RecordStore: Sendable {
     var notifier: CommitNotifier { get }
 
     /// The threads on which tasks wait for this database.
-    var readers: Readers { get }
+    var readers: ReaderPool { get }
 
     /// Takes the exclusive right to write, which the previous holder loses.
     ///
     /// - Parameter start: decides from the last process's stored state how this one continues.
-    func lease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws -> WriterLease
+    func acquireLease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws
+        -> WriterLease
 
     /// Runs the reads and changes of a `RecordTransaction` in one database transaction.
     ///
     /// - Parameter done: is called once the changes are durable, or the transaction has failed.
     func perform(
         _ transaction: RecordTransaction, under lease: WriterLease,
-        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void)
+        done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void)
 
     /// Reads a consistent snapshot, without waiting for the writer.
     func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T
 
     /// Reads a snapshot whose anti-entropy digests are up to date.
-    func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T
+    func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T
 
     /// Stores a certificate that the caller has verified.
-    func keep(_ certificate: Certificate) throws
+    func save(_ certificate: Certificate) throws
 
     /// Performs the work that a transaction has deferred until after its jobs were completed.
-    func catchUp() throws
+    func runDeferredWork() throws
 
     func close()
 }
 
 extension RecordStore {
-    package func catchUp() {}
+    package func runDeferredWork() {}
 }
 
 /// Upkeep of a record store that owns its database files. A database server does this itself.
@@ -59,13 +60,13 @@ package protocol PageMaintenance: Sendable {
     ///   rebuilt locally.
     func inspect(
         after cursor: ScrubCursor, limit: Int
-    ) throws -> (damage: Set<Damage>, isMended: Bool)
+    ) throws -> (damage: Set<CorruptItem>, isRepaired: Bool)
 
     /// Evicts unused pages from the cache, asynchronously.
-    func forgetPages()
+    func evictPages()
 
     /// The number of pages that have failed their checksum.
-    var rottenPageCount: Int { get }
+    var corruptPageCount: Int { get }
 
     var diskCalls: DiskCalls { get }
 }
@@ -87,20 +88,21 @@ package struct WriterLease: Hashable, Sendable {
 }
 
 /// The result of a durable transaction.
-package struct Committed: Sendable {
-    package let conclusion: Conclusion
+package struct CommittedTransaction: Sendable {
+    package let outcome: TransactionResult
     /// The end of the change feed after the transaction.
     package let feed: FeedPosition
     package let hasChanged: Bool
     /// The corruption that the transaction's reads found.
-    package let damage: Set<Damage>
+    package let corruptItems: Set<CorruptItem>
 
     package init(
-        conclusion: Conclusion, feed: FeedPosition, hasChanged: Bool, damage: Set<Damage>
+        outcome: TransactionResult, feed: FeedPosition, hasChanged: Bool,
+        corruptItems: Set<CorruptItem>
     ) {
-        self.conclusion = conclusion
+        self.outcome = outcome
         self.feed = feed
         self.hasChanged = hasChanged
-        self.damage = damage
+        self.corruptItems = corruptItems
     }
 }

@@ -25,7 +25,7 @@ package protocol StandbyStore: Sendable {
     var site: String { get }
 
     /// Whether the records are encrypted, so that no index may be written to disk.
-    func isSealed() throws -> Bool
+    func isEncrypted() throws -> Bool
 }
 
 /// The end of a store's feed in one snapshot.
@@ -106,13 +106,13 @@ package final class StandbyView: IndexSource {
     }
 
     package func changes(
-        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
+        after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         try read { snapshot in
             guard try position >= Self.horizon(in: snapshot) else {
                 throw StoreError.unavailable("the feed has forgotten removals that were not read")
             }
-            return try snapshot.changes(after: position, limit: limit, showsState: showsState)
+            return try snapshot.changes(after: position, limit: limit, includesState: includesState)
         }
     }
 
@@ -125,7 +125,7 @@ package final class StandbyView: IndexSource {
     }
 
     package func currentScope(of namespace: String) throws -> Scope? {
-        guard let name: KeyName = BuiltIn.policyKey(of: namespace),
+        guard let name: KeyName = SystemNamespaces.policyKey(of: namespace),
             let state: KeyState = try get(name.key, in: name.scope)
         else { return nil }
         return PolicyDocument.ordered(state.versions.map(\.record.body), root: root)
@@ -133,7 +133,7 @@ package final class StandbyView: IndexSource {
     }
 
     private static func horizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
-        let mark: [UInt8]? = try snapshot.mark(PurgeState.horizonMark)
-        return mark.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
+        let stored: [UInt8]? = try snapshot.metadata(PurgeState.horizonKey)
+        return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
     }
 }

@@ -10,22 +10,22 @@ package import MeshRules
 ///
 /// The mark records how far the last process wrote. If the database matches it, no write was lost,
 /// and the next process can append to the same logs.
-package protocol MachineMemory: Sendable {
+package protocol StartMarkStore: Sendable {
     /// The last process's mark; nil if it is absent or unreadable.
     func read() -> StartMark?
     func write(_ mark: StartMark)
     /// Releases the mark to the next process.
-    func leave()
+    func unlock()
 }
 
 /// Keeps the mark in a tmpfs directory, such as systemd's `RuntimeDirectory`.
 ///
 /// A forged mark could make this server reuse sequence numbers, so no other user may write there.
 /// The file is locked, or two processes on copies of one disk would both continue the same logs.
-package final class RuntimeFolder: MachineMemory {
+package final class StartMarkFile: StartMarkStore {
     private static let epochByteCount = 8
-    private static let sumByteCount = 8
-    private static let byteCount = epochByteCount + 16 + sumByteCount
+    private static let checksumByteCount = 8
+    private static let byteCount = epochByteCount + 16 + checksumByteCount
 
     private let descriptor: Int32
 
@@ -34,13 +34,13 @@ package final class RuntimeFolder: MachineMemory {
     /// - Returns: nil if the directory is not on tmpfs, is writable by others, or is in use.
     package init?(_ path: String) {
         var folder = stat()
-        guard lstat(path, &folder) == 0, Self.isOwn(folder, S_IFDIR),
+        guard lstat(path, &folder) == 0, Self.isPrivate(folder, S_IFDIR),
             DataDirectory.fileSystem(of: path) == "tmpfs"
         else { return nil }
         let file = open(path + "/start", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard file >= 0 else { return nil }
         var status = stat()
-        guard fstat(file, &status) == 0, Self.isOwn(status, S_IFREG),
+        guard fstat(file, &status) == 0, Self.isPrivate(status, S_IFREG),
             flock(file, LOCK_EX | LOCK_NB) == 0
         else {
             close(file)
@@ -51,7 +51,7 @@ package final class RuntimeFolder: MachineMemory {
 
     deinit { close(descriptor) }
 
-    private static func isOwn(_ status: stat, _ kind: mode_t) -> Bool {
+    private static func isPrivate(_ status: stat, _ kind: mode_t) -> Bool {
         status.st_mode & S_IFMT == kind && status.st_uid == geteuid() && status.st_mode & 0o022 == 0
     }
 
@@ -73,13 +73,13 @@ package final class RuntimeFolder: MachineMemory {
         if pwrite(descriptor, bytes, bytes.count, 0) != bytes.count { _ = ftruncate(descriptor, 0) }
     }
 
-    package func leave() { _ = flock(descriptor, LOCK_UN) }
+    package func unlock() { _ = flock(descriptor, LOCK_UN) }
 
     private static func encoded(_ mark: StartMark) -> [UInt8] {
         var writer = WireWriter()
         writer.append(mark.epoch)
         writer.u64(mark.position.column)
         writer.u64(mark.written)
-        return writer.bytes + Blake2b.hash(writer.bytes).array.prefix(sumByteCount)
+        return writer.bytes + Blake2b.hash(writer.bytes).array.prefix(checksumByteCount)
     }
 }

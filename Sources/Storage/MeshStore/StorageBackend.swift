@@ -18,22 +18,22 @@ package struct StorageRequest: Sendable {
     package let directory: DataDirectory
     package let identity: DataDirectory.Identity
     package let lock: DataDirectory.Lock
-    package let seal: StorageSeal?
-    package let machine: (any MachineMemory)?
+    package let cipher: StorageCipher?
+    package let markStore: (any StartMarkStore)?
     package let wallMilliseconds: @Sendable () -> UInt64
     /// Why the directory cannot be written. A backend with files there opens them read-only.
     package var writeRefusal: StoreError?
 
     package init(
         directory: DataDirectory, identity: DataDirectory.Identity, lock: DataDirectory.Lock,
-        seal: StorageSeal?, machine: (any MachineMemory)?,
+        cipher: StorageCipher?, markStore: (any StartMarkStore)?,
         wallMilliseconds: @escaping @Sendable () -> UInt64
     ) {
         self.directory = directory
         self.identity = identity
         self.lock = lock
-        self.seal = seal
-        self.machine = machine
+        self.cipher = cipher
+        self.markStore = markStore
         self.wallMilliseconds = wallMilliseconds
     }
 }

@@ -22,7 +22,7 @@ package final class Store: Sendable {
     package let reader: StoreReader
     package let writer: StoreWriter
     private let queue: WriterQueue
-    private let machine: (any MachineMemory)?
+    private let markStore: (any StartMarkStore)?
     private let isClosed: Atomic<Bool> = Atomic(false)
 
     /// Opens the store of a joined node, wherever its records are kept.
@@ -36,46 +36,47 @@ package final class Store: Sendable {
     ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
         records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
-        lock: DataDirectory.Lock?, seal: StorageSeal? = nil,
+        lock: DataDirectory.Lock?, cipher: StorageCipher? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
-        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil,
-        lineageLives: Int = RuleLimits.lineageLives, suspension: StoreError? = nil
+        markStore: (any StartMarkStore)? = nil, memory: StoredStart? = nil,
+        lineageLengthMax: Int = RuleLimits.lineageLengthMax, suspension: StoreError? = nil
     ) throws(StoreError) {
         let statistics = StoreStatistics()
         let lease: WriterLease
-        self.machine = machine
+        self.markStore = markStore
         queue = WriterQueue(leased: records as? any LeasedStore, statistics: statistics)
         do {
             let bits = random(24)
             let now = wallMilliseconds()
             let node = identity.certificate.node
-            let mark = machine?.read()
-            lease = try records.lease { stored in
+            let mark = markStore?.read()
+            lease = try records.acquireLease { stored in
                 StartDecision(
                     stored, mark: mark, node: node, random: bits, wall: now, memory: memory)
             }
             let process = ProcessState(
                 lease.start, wasRolledBack: mark.map { $0.position > lease.feed } ?? false,
-                machine: machine, random: random, wall: wallMilliseconds)
+                markStore: markStore, random: random, wall: wallMilliseconds)
             reader = try StoreReader(
-                records: records, notes: notes, identity: identity, lock: lock, seal: seal,
+                records: records, notes: notes, identity: identity, lock: lock, cipher: cipher,
                 lease: lease, process: process, queue: queue, statistics: statistics)
         } catch { throw StoreError(error) }
-        writer = StoreWriter(reader: reader, queue: queue, lease: lease, lineageLives: lineageLives)
+        writer = StoreWriter(
+            reader: reader, queue: queue, lease: lease, lineageLengthMax: lineageLengthMax)
         do {
             try reader.fleet.load()
             try reader.permanent.loadStored()
             try writer.retries.loadHistoryGaps()
         } catch { throw StoreError(error) }
-        reader.process.leaveMark(at: lease.feed)
+        reader.process.saveStartMark(at: lease.feed)
         records.notifier.listen { [weak reader, own = lease.number] notice in
             if notice.lease != own { reader?.reload(after: notice) }
         }
         queue.suspend(with: suspension)
         statistics.isDiskFull.store(suspension == .diskFull, ordering: .relaxed)
         do {
-            if suspension == nil { try records.keep(identity.certificate) }
+            if suspension == nil { try records.save(identity.certificate) }
             try reader.certificates.reloadOwn()
         } catch {
             // The certificate also has its own file, and this copy is for peers.
@@ -99,15 +100,16 @@ package final class Store: Sendable {
     /// Call this several times a second, so that the store can detect a pause or a restore.
     ///
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
-    package func beat(at wall: UInt64) {
+    package func heartbeat(at wall: UInt64) {
         reader.rights.withholdIfRestored()
-        reader.process.beat(at: wall)
+        reader.process.heartbeat(at: wall)
     }
 
     /// The state of this process, as a snapshot of its virtual machine would retain it.
     package var memory: StoredStart {
         StoredStart(
-            node: reader.author.node, life: reader.author.life, incarnation: reader.incarnation,
+            node: reader.author.node, generation: reader.author.generation,
+            incarnation: reader.incarnation,
             epoch: reader.epoch, position: reader.lastPosition,
             written: reader.process.read { $0.written })
     }
@@ -116,9 +118,9 @@ package final class Store: Sendable {
     package func close() {
         if isClosed.exchange(true, ordering: .relaxed) { return }
         queue.close()
-        writer.settle()
+        writer.waitUntilIdle()
         reader.records.close()
         reader.notes.close()
-        machine?.leave()
+        markStore?.unlock()
     }
 }

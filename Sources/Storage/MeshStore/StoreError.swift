@@ -41,7 +41,7 @@ package enum StoreError: Error, Hashable {
     /// A write to a `fields` namespace is not a JSON object with valid field names.
     case notFields(String)
     /// An increment lacks an idempotency key.
-    case unnamed(RecordKey)
+    case missingIdempotencyKey(RecordKey)
     /// An increment is zero or out of range.
     case amount(String)
     /// A counter has no capacity for an increment.
@@ -55,7 +55,7 @@ package enum StoreError: Error, Hashable {
     /// A write violates the described size limit.
     case limit(String)
     /// The values violate the namespace's schema.
-    case objection(String)
+    case schemaViolation(String)
     /// The write with this index in a client's batch was refused.
     indirect case inBatch(Int, StoreError)
     /// The scope lacks records that peers have yet to resend, so the answer could be wrong.
@@ -96,17 +96,17 @@ extension StoreError {
         case .preconditionFailed(let current): self = .preconditionFailed(current: current)
         case .exists(let key): self = .exists(key)
         case .idempotencyMismatch: self = .idempotencyMismatch
-        case .wrongMerge(let what): self = .wrongMerge(what)
-        case .notFields(let what): self = .notFields(what)
-        case .unnamed(let key): self = .unnamed(key)
-        case .amount(let what): self = .amount(what)
-        case .counterFull(let what): self = .counterFull(what)
+        case .wrongMerge(let message): self = .wrongMerge(message)
+        case .notFields(let message): self = .notFields(message)
+        case .unnamed(let key): self = .missingIdempotencyKey(key)
+        case .amount(let message): self = .amount(message)
+        case .counterFull(let message): self = .counterFull(message)
         case .floor(let shortage): self = .floor(shortage)
         case .fenced(let reason): self = .fenced(reason)
         case .outcomeUnknown(let cause): self = .outcomeUnknown(cause)
         case .generationEnded: self = .busy
-        case .limit(let what): self = .limit(what)
-        case .objection(let what): self = .objection(what)
+        case .limit(let message): self = .limit(message)
+        case .objection(let message): self = .schemaViolation(message)
         case .inBatch(let index, let cause): self = .inBatch(index, StoreError(cause))
         }
     }
@@ -127,22 +127,22 @@ extension StoreError: CustomStringConvertible {
         case .leaseLost: "another process has taken over the database"
         case .otherNode: "the database belongs to a different server than the key in this directory"
         case .inUse(let pid): DirectoryError.inUse(pid: pid).description
-        case .unusable(let why): why
+        case .unusable(let reason): reason
         case .unknownNamespace(let name):
             "unknown namespace '\(name)' (run: meshctl namespace list)"
         case .notGranted(let scope):
             "this server may not write to \(scope)"
-                + (scope.isOfMesh ? "; write to a central server instead" : "")
+                + (scope.isBuiltIn ? "; write to a central server instead" : "")
         case .revoked: "this server was revoked and accepts no writes; use another server"
         case .preconditionFailed(let current):
             "the key's current version is \(current ?? "none"), which does not match the condition"
         case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
         case .idempotencyMismatch: "the idempotency key was already used for a different request"
-        case .wrongMerge(let what), .notFields(let what), .amount(let what),
-            .counterFull(let what), .limit(let what), .objection(let what):
-            what
+        case .wrongMerge(let message), .notFields(let message), .amount(let message),
+            .counterFull(let message), .limit(let message), .schemaViolation(let message):
+            message
         case .floor(let shortage): "\(shortage)"
-        case .unnamed(let key):
+        case .missingIdempotencyKey(let key):
             "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
         case .repairing(let scope):
             "\(scope) is being repaired and may lack records; use another server or retry later"

@@ -9,10 +9,10 @@ internal import MeshTrust
 enum StoreJob {
     indirect case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
-    case transfer(RightsWish, @Sendable () -> Void)
+    case transfer(RightsRequest, @Sendable () -> Void)
     case rebalanceRights([KeyName], @Sendable (Result<Void, StoreError>) -> Void)
-    case damaged(Set<Damage>)
-    case judgeAnew(
+    case quarantine(Set<CorruptItem>)
+    case revalidate(
         retired: Set<NodeID>, revocations: [Revocation],
         @Sendable (Result<Void, StoreError>) -> Void)
     case fence(RequestFence, @Sendable (Bool) -> Void)
@@ -31,14 +31,14 @@ enum StoreJob {
     }
 
     /// The jobs to pass to `RecordTransaction`, which returns one result for each.
-    var rules: [RecordJob] {
+    var recordJobs: [RecordJob] {
         switch self {
         case .write(let request, _): [.write(request)]
         case .ingest(let messages, _): messages.map { .ingest($0) }
-        case .transfer(let wish, _): [.transfer(wish)]
+        case .transfer(let request, _): [.transfer(request)]
         case .rebalanceRights(let counters, _): [.rebalanceRights(counters)]
-        case .damaged(let damage): [.damaged(damage)]
-        case .judgeAnew(let nodes, let list, _): [.judgeAnew(retired: nodes, revocations: list)]
+        case .quarantine(let corruptItems): [.quarantine(corruptItems)]
+        case .revalidate(let nodes, let list, _): [.revalidate(retired: nodes, revocations: list)]
         case .fence(let fence, _): [.fence(fence)]
         case .trim: [.trim]
         case .reconcileRetries: []
@@ -48,30 +48,30 @@ enum StoreJob {
     }
 
     /// Removes this job's results from the front of the slice, and calls its completion handler.
-    func answer(_ answers: inout ArraySlice<JobAnswer>) {
+    func complete(_ results: inout ArraySlice<JobResult>) {
         switch self {
         case .write(_, let done):
-            guard case .written(let result)? = answers.popFirst() else {
+            guard case .written(let result)? = results.popFirst() else {
                 preconditionFailure("a write job must have a write result")
             }
             done(result.mapError { StoreError($0) })
         case .ingest(let messages, let done):
             let outcomes = messages.map { _ in
-                guard case .ingested(let outcome)? = answers.popFirst() else {
+                guard case .ingested(let outcome)? = results.popFirst() else {
                     preconditionFailure("an ingest job must have an ingest result")
                 }
                 return outcome
             }
             done(.success(outcomes))
         case .transfer(_, let done):
-            _ = answers.popFirst()
+            _ = results.popFirst()
             done()
-        case .purge(_, let done), .rebalanceRights(_, let done), .judgeAnew(_, _, let done):
-            _ = answers.popFirst()
+        case .purge(_, let done), .rebalanceRights(_, let done), .revalidate(_, _, let done):
+            _ = results.popFirst()
             done(.success(()))
-        case .damaged, .trim, .rewriteUnproven: _ = answers.popFirst()
+        case .quarantine, .trim, .rewriteUnproven: _ = results.popFirst()
         case .fence(_, let done):
-            guard case .fenced(let isStored)? = answers.popFirst() else {
+            guard case .fenced(let isStored)? = results.popFirst() else {
                 preconditionFailure("the rules respond to jobs in order")
             }
             done(isStored)
@@ -84,10 +84,10 @@ enum StoreJob {
         case .write(_, let done): done(.failure(error))
         case .ingest(_, let done): done(.failure(error))
         case .fence(_, let done): done(false)
-        case .purge(_, let done), .rebalanceRights(_, let done), .judgeAnew(_, _, let done):
+        case .purge(_, let done), .rebalanceRights(_, let done), .revalidate(_, _, let done):
             done(.failure(error))
         case .transfer(_, let done): done()
-        case .damaged, .trim, .rewriteUnproven, .reconcileRetries: break
+        case .quarantine, .trim, .rewriteUnproven, .reconcileRetries: break
         }
     }
 }

@@ -8,7 +8,7 @@ package enum StoreLimits {
     /// Jobs that wait for the writer. Further jobs are refused.
     static let jobsWaiting = 8192
     /// Entries in each in-memory cache of certificates, names or log metadata.
-    package static let cached = 20_000
+    package static let cacheEntries = 20_000
     /// Entries for the requests of this server's clients, and as many for its neighbours'. A write
     /// takes at most two.
     package static let idempotencyKeys = 250_000
@@ -24,17 +24,17 @@ package enum StoreLimits {
     /// Records after which a scrub step ends, regardless of the number of commits.
     package static let recordsPerScrub = 256
     /// Logs per scope that a change-feed checkpoint can cover.
-    static let logsFollowed = 4096
+    static let checkpointLogs = 4096
     /// Logs that a checkpoint lists individually if it cannot list all.
-    static let logsNamed = 96
+    static let checkpointLogsListed = 96
     /// Unread records per log after a consumer's failover. Beyond this it must list them again.
     static let changesResumed = 10_000
     /// Keys that a list loads at a time, and so the most that it loads beyond its end.
     static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
-    static let keysPerLook = 20_000
+    static let keysPerConflictScan = 20_000
     /// Keys with several versions that such a scan loads. Fields and counters often have several.
-    static let statesPerLook = 500
+    static let statesPerConflictScan = 500
     /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
@@ -42,11 +42,11 @@ package enum StoreLimits {
     /// Feed epochs that are remembered, one per start. Older cursors cannot resume.
     package static let epochs = 1024
     /// Certificates that are held in memory while the disk is full.
-    static let certificatesUnkept = 256
+    static let deferredCertificates = 256
     /// The names of notes of one kind that a backend may cache.
     package static let notesCached = 100_000
     /// Notes that are read for one name prefix.
-    package static let notesOfOne = 64
+    package static let notesPerPrefix = 64
     /// Servers whose planned revocations are held in memory until they are signed.
-    static let plansKept = 64
+    static let revocationPlans = 64
 }

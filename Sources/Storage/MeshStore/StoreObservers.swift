@@ -9,15 +9,15 @@ package struct StoreObservers: Sendable {
     /// This node's new commits are durable, and can be sent to peers.
     package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
     /// Wraps the step that calls `committed` and completes the jobs of one transaction.
-    package var answering: @Sendable (() -> Void) -> Void = { $0() }
+    package var completing: @Sendable (() -> Void) -> Void = { $0() }
     /// A transaction has changed the store.
-    package var changed: @Sendable (FeedNews) -> Void = { _ in }
+    package var changed: @Sendable (FeedUpdate) -> Void = { _ in }
     /// Nodes were revoked, and their invalid records have been removed.
     package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
     /// Groups or seeds were changed. The argument merges only the new changes.
     package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
     /// Corrupt records were removed, and should be fetched from peers.
-    package var damaged: @Sendable () -> Void = {}
+    package var corruptionFound: @Sendable () -> Void = {}
     /// The servers whose counter rights are released or handed over have changed.
     package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
     /// The disk failed; no further write will be acknowledged.

@@ -14,7 +14,7 @@ internal import Synchronization
 package final class StoreReader: Sendable {
     package let identity: DataDirectory.Identity
     /// Encrypts this server's records at rest; nil if they are not encrypted.
-    package let seal: StorageSeal?
+    package let cipher: StorageCipher?
     /// Distinguishes this process from the node's earlier ones in the membership protocol.
     package let incarnation: Incarnation
     package let notes: any NoteStore
@@ -44,16 +44,19 @@ package final class StoreReader: Sendable {
 
     init(
         records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
-        lock: DataDirectory.Lock?, seal: StorageSeal?, lease: WriterLease, process: ProcessState,
+        lock: DataDirectory.Lock?, cipher: StorageCipher?, lease: WriterLease,
+        process: ProcessState,
         queue: WriterQueue, statistics: StoreStatistics
     ) throws {
-        revoked = try records.read { RevokedSet(try $0.revocations(), retired: try $0.retired()) }
+        revoked = try records.read {
+            RevokedSet(try $0.revocations(), retired: try $0.retiredNodes())
+        }
         purging = try records.read { try PurgeState($0, root: identity.root) }
         self.records = records
         self.notes = notes
         self.identity = identity
         self.lock = lock
-        self.seal = seal
+        self.cipher = cipher
         self.process = process
         self.queue = queue
         self.statistics = statistics
@@ -72,7 +75,7 @@ package final class StoreReader: Sendable {
     package var appSite: String { identity.certificate.ticket.appSite }
     /// This node in its current writer generation.
     package var author: Author {
-        Author(node: identity.certificate.node, life: process.read { $0.life })
+        Author(node: identity.certificate.node, generation: process.read { $0.generation })
     }
     /// Milliseconds since 1970, by the corrected clock.
     package var milliseconds: UInt64 { process.milliseconds }
@@ -85,7 +88,7 @@ package final class StoreReader: Sendable {
     /// How many transactions there were since the start.
     package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
     /// How often corrupt rows were found.
-    package var damageMet: Int { statistics.damageMet.load(ordering: .relaxed) }
+    package var corruptionEvents: Int { statistics.corruptionEvents.load(ordering: .relaxed) }
     /// For each log with a gap, the sequence numbers that its author has to send again.
     package var historyGaps: [LogName: ClosedRange<UInt64>] {
         process.read { $0.historyGaps.ranges }
@@ -94,10 +97,10 @@ package final class StoreReader: Sendable {
     // MARK: Parts
 
     /// The threads on which tasks read.
-    package var readers: Readers { records.readers }
+    package var readers: ReaderPool { records.readers }
     /// Nil if the files belong to a database server.
     package var pages: (any PageMaintenance)? { records as? any PageMaintenance }
-    package var deposits: Deposits { Deposits(notes, seal) }
+    package var escrowedKeys: EscrowedKeys { EscrowedKeys(notes, cipher) }
     package var accessScopes: AccessScopes { AccessScopes(store: self) }
     package var certificates: CertificateDirectory { CertificateDirectory(store: self) }
     package var policies: PolicyCatalog { PolicyCatalog(store: self) }
@@ -129,7 +132,7 @@ package final class StoreReader: Sendable {
         feedEnd.withLock { $0.lastChange(in: namespace) }
     }
 
-    func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
+    func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedUpdate {
         feedEnd.withLock { $0.advance(to: position, touching: touched) }
     }
 
@@ -150,9 +153,9 @@ package final class StoreReader: Sendable {
     package func dropCaches() { caches.invalidateAll() }
 
     /// Queues the removal of corrupt rows, which are then fetched from peers again.
-    package func quarantine(_ damage: Set<Damage>) {
-        if damage.isEmpty { return }
-        statistics.noteDamage()
-        queue.submit(.damaged(damage))
+    package func quarantine(_ corruptItems: Set<CorruptItem>) {
+        if corruptItems.isEmpty { return }
+        statistics.noteCorruption()
+        queue.submit(.quarantine(corruptItems))
     }
 }

@@ -11,21 +11,21 @@ package final class StoreStatistics: Sendable {
     /// Whether the last probe found no space. A write into the preallocated log may still succeed.
     package let isOutOfSpace = Atomic<Bool>(false)
     /// How often corrupt rows were found.
-    package let damageMet = Atomic<Int>(0)
-    private let lastDamage = Mutex<ContinuousClock.Instant?>(nil)
+    package let corruptionEvents = Atomic<Int>(0)
+    private let lastCorruption = Mutex<ContinuousClock.Instant?>(nil)
     private let totals = Mutex(RuleCounts())
 
     /// The totals of all transactions since the start.
     package var counts: RuleCounts { totals.withLock { $0 } }
 
     /// The time since corruption was last found; nil if there was none since the start.
-    package var sinceDamage: Duration? {
-        lastDamage.withLock { $0.map { ContinuousClock.now - $0 } }
+    package var timeSinceCorruption: Duration? {
+        lastCorruption.withLock { $0.map { ContinuousClock.now - $0 } }
     }
 
-    func noteDamage() {
-        damageMet.add(1, ordering: .relaxed)
-        lastDamage.withLock { $0 = .now }
+    func noteCorruption() {
+        corruptionEvents.add(1, ordering: .relaxed)
+        lastCorruption.withLock { $0 = .now }
     }
 
     func note(_ counts: RuleCounts) {

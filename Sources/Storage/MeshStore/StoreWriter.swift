@@ -18,13 +18,13 @@ package final class StoreWriter: Sendable {
     let revocationPlans: Revocations.Plans = Revocations.Plans()
     private let queue: WriterQueue
     private let lease: WriterLease
-    private let lineageLives: Int
+    private let lineageLengthMax: Int
 
-    init(reader: StoreReader, queue: WriterQueue, lease: WriterLease, lineageLives: Int) {
+    init(reader: StoreReader, queue: WriterQueue, lease: WriterLease, lineageLengthMax: Int) {
         self.reader = reader
         self.queue = queue
         self.lease = lease
-        self.lineageLives = lineageLives
+        self.lineageLengthMax = lineageLengthMax
         queue.onFirstJob { [weak self] in self?.performNext() }
     }
 
@@ -66,8 +66,8 @@ package final class StoreWriter: Sendable {
     }
 
     /// Gives a neighbour some of this server's rights to a counter, if any are left.
-    package func transfer(_ wish: RightsWish, done: @escaping @Sendable () -> Void) {
-        submit(.transfer(wish, done))
+    package func transfer(_ request: RightsRequest, done: @escaping @Sendable () -> Void) {
+        submit(.transfer(request, done))
     }
 
     /// Rewrites the live records that have lost their proofs, with this server as their author.
@@ -119,7 +119,7 @@ package final class StoreWriter: Sendable {
     }
 
     /// Waits until every job so far is answered and the observers have been notified.
-    package func settle() {
+    package func waitUntilIdle() {
         let done = DispatchSemaphore(value: 0)
         if queue.notifyWhenIdle({ done.signal() }) { done.wait() }
     }
@@ -145,15 +145,15 @@ package final class StoreWriter: Sendable {
         var context = RuleContext(
             root: reader.identity.root, key: reader.identity.nodeKey,
             certificates: reader.certificates.own,
-            lineageLives: lineageLives, fleet: reader.fleet.state, seal: reader.seal)
+            lineageLengthMax: lineageLengthMax, fleet: reader.fleet.state, cipher: reader.cipher)
         reader.purging.constrain(&context)
-        let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
+        let transaction = RecordTransaction(jobs.flatMap(\.recordJobs), context, input: input)
         reader.caches.counts.beginTransaction()
         reader.records.perform(transaction, under: lease) { result in
             self.reader.caches.counts.endTransaction(result)
             let unanswered: [StoreJob] = self.queue.takeRunning()
             switch result {
-            case .success(let committed): self.conclude(unanswered, committed)
+            case .success(let committed): self.didCommit(unanswered, committed)
             case .failure(let error):
                 let observers = self.stopUnlessTransient(error)
                 for job in unanswered { job.fail(error) }
@@ -163,43 +163,43 @@ package final class StoreWriter: Sendable {
         }
     }
 
-    private func conclude(_ jobs: [StoreJob], _ committed: Committed) {
-        let conclusion = committed.conclusion
+    private func didCommit(_ jobs: [StoreJob], _ committed: CommittedTransaction) {
+        let outcome = committed.outcome
         let observers = reader.observers
-        reader.statistics.note(conclusion.counts)
+        reader.statistics.note(outcome.counts)
         reader.statistics.isDiskFull.store(
             reader.statistics.isOutOfSpace.load(ordering: .relaxed), ordering: .relaxed)
-        reader.process.adopt(conclusion)
-        reader.revoked.insert(conclusion.revoked)
+        reader.process.adopt(outcome)
+        reader.revoked.insert(outcome.revoked)
         // A reader that sees the new position must not find an older record in a cache.
-        reader.caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
-        let news = reader.advance(to: committed.feed, touching: conclusion.touched)
+        reader.caches.invalidate(outcome.touched, policies: outcome.touchesPolicies)
+        let update = reader.advance(to: committed.feed, touching: outcome.touched)
         // This precedes the answers, so that a later process notices a lost acknowledged write.
-        if committed.hasChanged { reader.process.leaveMark(at: reader.lastPosition) }
+        if committed.hasChanged { reader.process.saveStartMark(at: reader.lastPosition) }
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
-        let fleetChanges: FleetState? = reader.fleet.refresh(after: conclusion.touched)
-        reader.rights.refresh(after: conclusion.touched)
-        let noted = Result { try reader.permanent.note(conclusion) }
-        let purged = Result { try reader.purging.note(conclusion, in: reader.records) }
-        var answers = conclusion.answers[...]
-        observers.answering {
+        let fleetChanges: FleetState? = reader.fleet.refresh(after: outcome.touched)
+        reader.rights.refresh(after: outcome.touched)
+        let noted = Result { try reader.permanent.note(outcome) }
+        let purged = Result { try reader.purging.note(outcome, in: reader.records) }
+        var results = outcome.jobResults[...]
+        observers.completing {
             // A caller may wait for replicas as soon as it is answered, so the commits go first.
-            if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
-            for job in jobs { job.answer(&answers) }
+            if !outcome.committed.isEmpty { observers.committed(outcome.committed) }
+            for job in jobs { job.complete(&results) }
         }
-        if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
+        if !outcome.revoked.isEmpty { observers.revoked(outcome.revoked) }
         if let fleetChanges { observers.fleetChanged(fleetChanges) }
-        if conclusion.counts.damaged > 0 { observers.damaged() }
-        if conclusion.hasLostRevocations {
+        if outcome.counts.corrupt > 0 { observers.corruptionFound() }
+        if outcome.hasLostRevocations {
             reader.attempt("republish revocations", revocations.republishMissing)
         }
-        if committed.hasChanged { observers.changed(news) }
-        reader.quarantine(committed.damage)
-        if conclusion.wantsTrim { submit(.trim) }
+        if committed.hasChanged { observers.changed(update) }
+        reader.quarantine(committed.corruptItems)
+        if outcome.needsTrim { submit(.trim) }
         // The jobs are answered, so only the observers learn of these errors.
         do {
             try noted.flatMap { _ in purged }.get()
-            try reader.records.catchUp()
+            try reader.records.runDeferredWork()
         } catch {
             let error = StoreError(error)
             stopUnlessTransient(error)?.failed(error)

@@ -24,9 +24,9 @@ package protocol TrustRows {
 /// A server that was enrolled again has several certificates. All of them count, so what it wrote
 /// under an earlier one remains valid.
 package final class TrustDirectory: Sendable {
-    private struct Known {
+    private struct Cache {
         var certificates: BoundedCache<NodeID, [Certificate]> =
-            BoundedCache(capacity: StoreLimits.cached)
+            BoundedCache(capacity: StoreLimits.cacheEntries)
         var revokedLogs: RevokedLogs?
         /// Whether the writer has loaded `revokedLogs`. A reader's snapshot may be outdated.
         var isLoadedByWriter: Bool = false
@@ -42,7 +42,7 @@ package final class TrustDirectory: Sendable {
     package let root: RootDocument
     package let inventories = InventoryCache()
     private let own: Certificate
-    private let known = Mutex(Known())
+    private let cache = Mutex(Cache())
 
     package init(root: RootDocument, own: Certificate) {
         self.root = root
@@ -51,10 +51,10 @@ package final class TrustDirectory: Sendable {
 
     /// A node's intact certificates, the newest first.
     package func certificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
-        if let list = known.withLock({ $0.certificates[node] }) { return list }
+        if let list = cache.withLock({ $0.certificates[node] }) { return list }
         let list = try storedCertificates(of: node, db)
         // An unknown node's certificate may arrive at any time.
-        if !list.isEmpty { known.withLock { $0.certificates[node] = list } }
+        if !list.isEmpty { cache.withLock { $0.certificates[node] = list } }
         return list
     }
 
@@ -68,78 +68,78 @@ package final class TrustDirectory: Sendable {
     /// which saves three signature checks.
     package func verified(_ bytes: [UInt8]) -> Certificate? {
         let hash: Digest = Blake2b.hash(bytes)
-        if let certificate = known.withLock({ $0.verified[hash] }) { return certificate }
+        if let certificate = cache.withLock({ $0.verified[hash] }) { return certificate }
         guard let certificate = try? Certificate(decoding: bytes, root: root) else { return nil }
-        known.withLock { $0.verified[hash] = certificate }
+        cache.withLock { $0.verified[hash] = certificate }
         return certificate
     }
 
     /// Stores a verified certificate, and drops the oldest of a node that has too many.
-    package func keep(_ certificate: Certificate, _ db: some TrustRows) throws {
+    package func save(_ certificate: Certificate, _ db: some TrustRows) throws {
         let node = certificate.node
         var list = try certificates(of: node, db)
         if list.contains(certificate), node != own.node { return }
         list = Certificate.newestFirst(list + [certificate])
-        for (place, one) in list.enumerated() {
+        for (index, entry) in list.enumerated() {
             // Rewrites the rows that stay too, which repairs a corrupt one.
             try db.setCertificateRow(
-                of: node, hash: Blake2b.hash(one.encoded),
-                to: place < Certificate.perNodeMax ? one.encoded : nil)
+                of: node, hash: Blake2b.hash(entry.encoded),
+                to: index < Certificate.perNodeMax ? entry.encoded : nil)
         }
-        known.withLock { $0.certificates[node] = nil }
+        cache.withLock { $0.certificates[node] = nil }
     }
 
     /// Which parts of the revoked nodes' logs remain valid.
     package func revokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
-        if let logs = known.withLock({ $0.revokedLogs }) { return logs }
+        if let logs = cache.withLock({ $0.revokedLogs }) { return logs }
         let logs: RevokedLogs = try storedRevokedLogs(db)
-        known.withLock { if $0.revokedLogs == nil { $0.revokedLogs = logs } }
+        cache.withLock { if $0.revokedLogs == nil { $0.revokedLogs = logs } }
         return logs
     }
 
     /// A store whose readers call `revokedLogs` must call this before a transaction's first read.
     package func prepareForWriting(_ db: some TrustRows) throws {
-        if known.withLock({ $0.isLoadedByWriter }) { return }
+        if cache.withLock({ $0.isLoadedByWriter }) { return }
         let logs: RevokedLogs = try storedRevokedLogs(db)
-        known.withLock { ($0.revokedLogs, $0.isLoadedByWriter) = (logs, true) }
+        cache.withLock { ($0.revokedLogs, $0.isLoadedByWriter) = (logs, true) }
     }
 
     private func storedRevokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
         var logs = RevokedLogs()
-        for revocation in try held(db) { logs.add(revocation) }
-        for node in try retired(db) { logs.retire(node) }
+        for revocation in try verifiedRevocations(db) { logs.add(revocation) }
+        for node in try retiredNodes(db) { logs.retire(node) }
         return logs
     }
 
     /// The nodes whose certificates are all signed by retired keys. They are not members, and all
     /// their records are invalid.
-    package func retired(_ db: some TrustRows) throws -> [NodeID] {
+    package func retiredNodes(_ db: some TrustRows) throws -> [NodeID] {
         // Without the root document's allowlist, it is unknown which signatures remain valid.
-        if root.versions.count == 1 || !root.isWhole { return [] }
+        if root.versions.count == 1 || !root.hasAllowlist { return [] }
         var isRetired: [NodeID: Bool] = [:]
         for (node, bytes) in try db.certificateRows() {
             guard let node else { continue }
             // Verify the whole chain, so that a corrupt row cannot retire its node.
-            let isOne =
+            let hasRetiredKey =
                 Certificate.isRetired(bytes, root: root)
-                && (try? Certificate(decoding: bytes, root: root, mayLack: .goodKey)) != nil
-            isRetired[node] = (isRetired[node] ?? true) && isOne
+                && (try? Certificate(decoding: bytes, root: root, waiving: .trustedKey)) != nil
+            isRetired[node] = (isRetired[node] ?? true) && hasRetiredKey
         }
         return isRetired.filter(\.value).map(\.key)
     }
 
     /// The certificates signed by retired keys, which an operator may still add to the allowlist.
     package func retiredCertificates(_ db: some TrustRows) throws -> [Certificate] {
-        if root.versions.count == 1 || !root.isWhole { return [] }
+        if root.versions.count == 1 || !root.hasAllowlist { return [] }
         return try db.certificateRows().map(\.bytes)
             .filter { Certificate.isRetired($0, root: root) }
-            .compactMap { try? Certificate(decoding: $0, root: root, mayLack: .goodKey) }
+            .compactMap { try? Certificate(decoding: $0, root: root, waiving: .trustedKey) }
     }
 
     /// Adds a verified revocation whose row the current transaction has stored.
     package func add(_ revocation: Revocation) {
         let hash: Digest = Blake2b.hash(revocation.encoded)
-        known.withLock {
+        cache.withLock {
             $0.revocations.insert(revocation, hash: hash)
             $0.revokedLogs?.add(revocation)
         }
@@ -147,7 +147,7 @@ package final class TrustDirectory: Sendable {
 
     /// Call this after a rollback, which may have undone an `add`.
     package func forgetRevocations() {
-        known.withLock {
+        cache.withLock {
             $0.revokedLogs = nil
             $0.isLoadedByWriter = false
         }
@@ -155,16 +155,16 @@ package final class TrustDirectory: Sendable {
 
     /// Every stored revocation that is still valid.
     package func revocations(_ db: some TrustRows) throws -> [Revocation] {
-        try held(db).filter(\.stands)
+        try verifiedRevocations(db).filter(\.isTrusted)
     }
 
     /// A corrupt row has another hash, so it is verified and left out.
-    private func held(_ db: some TrustRows) throws -> [Revocation] {
+    private func verifiedRevocations(_ db: some TrustRows) throws -> [Revocation] {
         try db.revocationRows().compactMap { bytes in
             let hash: Digest = Blake2b.hash(bytes)
-            if let revocation = known.withLock({ $0.revocations[hash] }) { return revocation }
+            if let revocation = cache.withLock({ $0.revocations[hash] }) { return revocation }
             guard let revocation = try? Revocation(decoding: bytes, root: root) else { return nil }
-            known.withLock { $0.revocations.insert(revocation, hash: hash) }
+            cache.withLock { $0.revocations.insert(revocation, hash: hash) }
             return revocation
         }
     }

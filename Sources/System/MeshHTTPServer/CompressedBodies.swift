@@ -4,7 +4,7 @@ internal import NIOCore
 internal import Synchronization
 
 /// The compressed forms of one body, for a response that is sent to many clients.
-package final class CodedBodies: Sendable {
+package final class CompressedBodies: Sendable {
     private let bodies = Mutex<[ContentCoding: ByteBuffer]>([:])
 
     /// Nothing is compressed until a client accepts it.

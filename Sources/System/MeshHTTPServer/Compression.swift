@@ -18,7 +18,7 @@ enum ContentCoding: String, CaseIterable {
     /// The best coding that the client accepts, if any.
     static func accepted(by request: Request) -> Self? {
         let field = request.headers[.acceptEncoding]
-        return allCases.first { Accept.names($0.rawValue, in: field) }
+        return allCases.first { Accept.lists($0.rawValue, in: field) }
     }
 }
 
@@ -26,7 +26,7 @@ extension Response {
     /// Compresses the response if it is large enough and the client accepts a coding.
     ///
     /// A response with an entity tag is left alone, because the tag identifies its exact bytes.
-    func coded(for request: Request) -> Response {
+    func compressed(for request: Request) -> Response {
         guard status == .ok, !headers.has(.eTag), !headers.has(.contentEncoding) else {
             return self
         }
@@ -38,36 +38,37 @@ extension Response {
         var response = self
         response.headers[.vary] = "Accept-Encoding"
         guard let coding = ContentCoding.accepted(by: request) else { return response }
-        if let known = codedBodies?[coding] {
-            (response.headers[.contentEncoding], response.body) = (coding.rawValue, .bytes(known))
+        if let cached = compressedBodies?[coding] {
+            (response.headers[.contentEncoding], response.body) = (coding.rawValue, .bytes(cached))
             return response
         }
-        guard let codec = ContentCodec(coding) else { return response }
+        guard let codec = BodyCompressor(coding) else { return response }
         response.headers[.contentEncoding] = coding.rawValue
         switch body {
         case .bytes(let buffer) where buffer.readableBytes <= ContentCoding.pieceByteCount:
-            let coded = codec.encode(buffer, isLast: true)
-            codedBodies?.store(coded, in: coding)
-            response.body = .bytes(coded)
+            let output = codec.encode(buffer, isLast: true)
+            compressedBodies?.store(output, in: coding)
+            response.body = .bytes(output)
         case .bytes(let buffer):
-            response.body = .stream { [codedBodies] writer in
-                var (rest, whole) = (buffer, ByteBuffer())
+            response.body = .stream { [compressedBodies] writer in
+                var (rest, collected) = (buffer, ByteBuffer())
                 while let piece = rest.readSlice(
                     length: max(1, min(rest.readableBytes, ContentCoding.pieceByteCount)))
                 {
-                    let coded = codec.encode(piece, isLast: rest.readableBytes == 0)
-                    if codedBodies != nil { whole.writeImmutableBuffer(coded) }
-                    try await writer.write(coded)
+                    let output = codec.encode(piece, isLast: rest.readableBytes == 0)
+                    if compressedBodies != nil { collected.writeImmutableBuffer(output) }
+                    try await writer.write(output)
                 }
-                codedBodies?.store(whole, in: coding)
+                compressedBodies?.store(collected, in: coding)
             }
-        case .stream(let produce): response.body = Self.coded(by: codec, produce)
+        case .stream(let produce): response.body = Self.compressed(by: codec, produce)
         }
         return response
     }
 
-    private static func coded(
-        by codec: ContentCodec, _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void
+    private static func compressed(
+        by codec: BodyCompressor,
+        _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void
     ) -> Body {
         .stream { writer in
             try await produce(
@@ -78,18 +79,18 @@ extension Response {
 }
 
 /// Compresses one response body incrementally.
-final class ContentCodec: Sendable {
+final class BodyCompressor: Sendable {
     private let worker: Mutex<any CodecWorker>
 
     /// Returns nil if memory cannot be allocated.
     init?(_ coding: ContentCoding) {
         switch coding {
         case .zstd:
-            guard let made = ZstdWorker() else { return nil }
-            worker = Mutex(made)
+            guard let created = ZstdWorker() else { return nil }
+            worker = Mutex(created)
         case .gzip:
-            guard let made = GzipWorker() else { return nil }
-            worker = Mutex(made)
+            guard let created = GzipWorker() else { return nil }
+            worker = Mutex(created)
         }
     }
 
@@ -123,14 +124,14 @@ private final class ZstdWorker: CodecWorker {
 
     func encode(_ part: UnsafeRawBufferPointer, isLast: Bool, to output: inout ByteBuffer) {
         var input = ZSTD_inBuffer(src: part.baseAddress, size: part.count, pos: 0)
-        var left = 1
-        while left > 0 {
-            output.writeWithUnsafeMutableBytes(minimumWritableBytes: stepByteCount) { room in
-                var made = ZSTD_outBuffer(dst: room.baseAddress, size: room.count, pos: 0)
-                left = ZSTD_compressStream2(
-                    context, &made, &input, isLast ? ZSTD_e_end : ZSTD_e_flush)
-                precondition(ZSTD_isError(left) == 0, "libzstd can compress any input")
-                return made.pos
+        var unflushed = 1
+        while unflushed > 0 {
+            output.writeWithUnsafeMutableBytes(minimumWritableBytes: stepByteCount) { space in
+                var destination = ZSTD_outBuffer(dst: space.baseAddress, size: space.count, pos: 0)
+                unflushed = ZSTD_compressStream2(
+                    context, &destination, &input, isLast ? ZSTD_e_end : ZSTD_e_flush)
+                precondition(ZSTD_isError(unflushed) == 0, "libzstd can compress any input")
+                return destination.pos
             }
         }
     }
@@ -161,9 +162,9 @@ private final class GzipWorker: CodecWorker {
         state.pointee.avail_in = UInt32(part.count)
         var isFull = true
         while isFull {
-            output.writeWithUnsafeMutableBytes(minimumWritableBytes: stepByteCount) { room in
-                let count = min(room.count, stepByteCount)
-                state.pointee.next_out = room.bindMemory(to: UInt8.self).baseAddress
+            output.writeWithUnsafeMutableBytes(minimumWritableBytes: stepByteCount) { space in
+                let count = min(space.count, stepByteCount)
+                state.pointee.next_out = space.bindMemory(to: UInt8.self).baseAddress
                 state.pointee.avail_out = UInt32(count)
                 deflate(state, isLast ? Z_FINISH : Z_SYNC_FLUSH)
                 isFull = state.pointee.avail_out == 0

@@ -14,12 +14,12 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     /// A new connection must send a request head within this time.
     private static let firstHeadSeconds: Int64 = 10
 
-    private let connections: Connections
+    private let connections: ConnectionLimiter
     private let serverName: String
-    private var isIn = false
+    private var isAdmitted = false
     private var timer: Scheduled<Void>?
 
-    init(connections: Connections, serverName: String) {
+    init(connections: ConnectionLimiter, serverName: String) {
         self.connections = connections
         self.serverName = serverName
     }
@@ -29,7 +29,7 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     /// The key under which a client's connections are counted. One host can use many addresses, so
     /// all of loopback shares a key, and so does each IPv6 /64 network.
     static func host(_ address: SocketAddress?) -> String {
-        guard let text = address?.ipAddress, !Connections.isLoopback(text) else {
+        guard let text = address?.ipAddress, !ConnectionLimiter.isLoopback(text) else {
             return loopback
         }
         guard case .v6(let v6) = address else { return text }
@@ -42,9 +42,9 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         guard let remote = context.channel.remoteAddress else { return context.close(promise: nil) }
         let (loop, channel) = (context.eventLoop, context.channel)
         let bound = NIOLoopBound(context, eventLoop: loop)
-        isIn = connections.enter(
+        isAdmitted = connections.add(
             ObjectIdentifier(channel), of: Self.host(remote),
-            isKnown: Connections.isLoopback(remote.ipAddress ?? "")
+            isLocal: ConnectionLimiter.isLoopback(remote.ipAddress ?? "")
         ) {
             // Close at once, without waiting for pending output.
             loop.execute { bound.value.close(promise: nil) }
@@ -53,19 +53,19 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         timer = loop.scheduleTask(in: .seconds(Self.firstHeadSeconds)) {
             channel.close(promise: nil)
         }
-        guard isIn else { return refuse(context) }
+        guard isAdmitted else { return refuse(context) }
         context.fireChannelActive()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         timer?.cancel()
-        if isIn { connections.leave(ObjectIdentifier(context.channel)) }
-        isIn = false
+        if isAdmitted { connections.remove(ObjectIdentifier(context.channel)) }
+        isAdmitted = false
         context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isIn { context.fireChannelRead(data) }
+        if isAdmitted { context.fireChannelRead(data) }
     }
 
     /// Ends the wait for the first request.

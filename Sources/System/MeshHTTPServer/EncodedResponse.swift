@@ -20,7 +20,8 @@ struct EncodedResponse {
         let code: UInt = response.status.code
         // RFC 9110, §6.4.1.
         let mayHaveBody: Bool = code >= 200 && code != 204 && code != 304
-        fields[.connection] = framing.isKeptAlive ? (framing.isOld ? "keep-alive" : nil) : "close"
+        fields[.connection] =
+            framing.isKeptAlive ? (framing.isHTTP10 ? "keep-alive" : nil) : "close"
         fields[.transferEncoding] = nil
         if !mayHaveBody { fields[.contentLength] = nil }
         let needsLength: Bool = mayHaveBody && !fields.has(.contentLength)
@@ -30,7 +31,7 @@ struct EncodedResponse {
         case .bytes(let buffer):
             if needsLength { length = buffer.readableBytes.description }
             if !framing.isForHead, buffer.readableBytes <= Self.inlineBytesMax { inline = buffer }
-        case .stream where needsLength && !framing.isOld:
+        case .stream where needsLength && !framing.isHTTP10:
             fields[.transferEncoding] = "chunked"
             isChunked = true
         case .stream: break
@@ -39,7 +40,7 @@ struct EncodedResponse {
 
         var head: [UInt8] = []
         head.reserveCapacity(768)
-        head.append(text: framing.isOld ? "HTTP/1.0 " : "HTTP/1.1 ")
+        head.append(text: framing.isHTTP10 ? "HTTP/1.0 " : "HTTP/1.1 ")
         head.append(text: code.description)
         head.append(UInt8(ascii: " "))
         head.append(line: response.status.reasonPhrase)

@@ -75,7 +75,7 @@ package struct FieldName: Equatable, Sendable {
     package static let xContentTypeOptions = FieldName("X-Content-Type-Options")
 
     /// The headers that mark a request as forwarded by a proxy (RFC 7239 and its predecessors).
-    package static let ofProxies = ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"]
+    package static let proxyHeaders = ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"]
         .map { FieldName($0) }
 }
 

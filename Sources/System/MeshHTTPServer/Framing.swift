@@ -6,15 +6,15 @@ internal import NIOHTTP1
 struct Framing {
     var isForHead: Bool
     var isKeptAlive: Bool
-    var isOld: Bool
+    var isHTTP10: Bool
 
     /// The framing of the response to input that could not be parsed.
-    static let broken = Framing(isForHead: false, isKeptAlive: false, isOld: false)
+    static let unparsed = Framing(isForHead: false, isKeptAlive: false, isHTTP10: false)
 
     /// Whether the connection can stay open after this body. HTTP/1.0 has no chunked encoding, so
     /// it ends a streamed body by closing the connection.
     func keepsAlive(_ body: Response.Body) -> Bool {
-        if isOld, case .stream = body { false } else { isKeptAlive }
+        if isHTTP10, case .stream = body { false } else { isKeptAlive }
     }
 }
 
@@ -24,6 +24,6 @@ extension Framing {
         let staysHTTP: Bool = head.method != .CONNECT && !head.headers.contains(name: "Upgrade")
         self.init(
             isForHead: head.method == .HEAD, isKeptAlive: head.isKeepAlive && staysHTTP,
-            isOld: head.version != .http1_1)
+            isHTTP10: head.version != .http1_1)
     }
 }

@@ -24,7 +24,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         /// The response has been sent early, and the rest of the body is dropped.
         case discarding
         /// The request is complete, and its response is being produced or sent.
-        case answering(Request)
+        case responding(Request)
     }
 
     private typealias Reading = (request: Request, terms: Acceptance)
@@ -40,24 +40,24 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var extraHeaders: Fields = [:]
     private var phase = Phase.idle
     private var isSending = false
-    private var ends = false
+    private var shouldClose = false
     private let idleTimer = IdleTimer()
     private var stream: Task<Void, Never>?
     /// The parts of pipelined requests. It holds at most the input of one socket read.
-    private var waiting = CircularBuffer<RequestPart>()
+    private var pending = CircularBuffer<RequestPart>()
     private var parserError: HTTPParserError?
-    private var isTaking = false
+    private var isProcessing = false
     /// True from the first part of a socket read until `channelReadComplete`.
     private var isInRead = false
     private var (isInputClosed, isClosing) = (false, false)
-    private var isReadHeld = false
+    private var isReadPaused = false
 
     /// The request whose body is arriving.
     private var incomplete: Request? {
         switch phase {
         case .reading(let reading): reading.request
         case .streaming(let request, _): request
-        case .idle, .admitting, .discarding, .answering: nil
+        case .idle, .admitting, .discarding, .responding: nil
         }
     }
 
@@ -96,25 +96,25 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             isInputClosed = true
             // Complete requests still get their responses; an incomplete body fails.
-            return takeWaiting(context)
+            return processPending(context)
         }
         if event is TransferMonitor.InputTimedOut { return abandonBody(context) }
-        guard event is ServerEnds else { return context.fireUserInboundEventTriggered(event) }
-        ends = true
+        guard event is ServerShutdown else { return context.fireUserInboundEventTriggered(event) }
+        shouldClose = true
         stream?.cancel()
-        if case .answering = phase { return }
+        if case .responding = phase { return }
         if !isSending { context.close(promise: nil) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard let parserError = error as? HTTPParserError else {
             // The decoder also rejects all input after a parse error, which is handled already.
-            let isKnown = isClosing || isAnswering || self.parserError != nil
-            if error is ByteToMessageDecoderError, isKnown { return }
+            let isHandled = isClosing || isResponding || self.parserError != nil
+            if error is ByteToMessageDecoderError, isHandled { return }
             return context.close(promise: nil)
         }
         self.parserError = parserError
-        takeWaiting(context)
+        processPending(context)
     }
 
     private func refuse(_ parserError: HTTPParserError, _ context: ChannelHandlerContext) {
@@ -122,9 +122,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             parserError == .headerOverflow ? .headTooLarge : .malformed("\(parserError)")
         if let incomplete { return refuse(failure, incomplete, context: context) }
         guard case .idle = phase else { return context.close(promise: nil) }
-        ends = true
+        shouldClose = true
         phase = .discarding
-        send(server.handler.response(for: failure), .broken, context: context)
+        send(server.handler.response(for: failure), .unparsed, context: context)
     }
 
     // MARK: The request
@@ -136,15 +136,16 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     func receive(_ part: RequestPart) {
         guard !isClosing, let context else { return }
         isInRead = true
-        waiting.append(part)
-        takeWaiting(context)
+        pending.append(part)
+        processPending(context)
     }
 
     /// Answers from the cache, unless earlier requests are still to be answered.
     ///
     /// - Returns: whether the input was one request, and has been answered.
     func replayResponse(to input: ByteBuffer) -> Bool {
-        guard case .idle = phase, !isSending, !isClosing, !ends, waiting.isEmpty, let context,
+        guard case .idle = phase, !isSending, !isClosing, !shouldClose, pending.isEmpty,
+            let context,
             context.channel.isWritable,
             let cached = server.cache.response(to: input, from: peer, dates: server.dates)
         else { return false }
@@ -156,33 +157,33 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        takeWaiting(context)
+        processPending(context)
         context.fireChannelWritabilityChanged()
     }
 
     /// Whether another request has to wait.
-    private var isAnswering: Bool {
+    private var isResponding: Bool {
         switch phase {
-        case .admitting, .answering: true
+        case .admitting, .responding: true
         case .idle: isSending
         case .reading, .streaming, .discarding: false
         }
     }
 
-    private func takeWaiting(_ context: ChannelHandlerContext) {
-        if isTaking || isClosing { return }
-        isTaking = true
-        while !waiting.isEmpty, !isAnswering, !isClosing, context.channel.isWritable {
-            switch waiting.removeFirst() {
-            case .head(let head): begin(head, context)
-            case .body(var buffer): take(&buffer, context)
-            case .end: finish(context)
+    private func processPending(_ context: ChannelHandlerContext) {
+        if isProcessing || isClosing { return }
+        isProcessing = true
+        while !pending.isEmpty, !isResponding, !isClosing, context.channel.isWritable {
+            switch pending.removeFirst() {
+            case .head(let head): beginRequest(head, context)
+            case .body(var buffer): receiveBody(&buffer, context)
+            case .end: finishRequest(context)
             }
         }
-        isTaking = false
+        isProcessing = false
         if !isInRead { watchBody(context) }
-        if isAnswering || isClosing || !context.channel.isWritable { return }
-        if isInputClosed, waiting.isEmpty, !isSending { return closeAfterDelivery(context) }
+        if isResponding || isClosing || !context.channel.isWritable { return }
+        if isInputClosed, pending.isEmpty, !isSending { return closeAfterDelivery(context) }
         if let parserError {
             self.parserError = nil
             return refuse(parserError, context)
@@ -191,17 +192,17 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
-        guard isReadHeld, streamedBody?.isFull != true else { return }
-        isReadHeld = false
+        guard isReadPaused, streamedBody?.isFull != true else { return }
+        isReadPaused = false
         context.read()
     }
 
     /// Applies backpressure while the client does not read its responses, or the handler of a
     /// streamed body is behind.
     func read(context: ChannelHandlerContext) {
-        let isBehind: Bool = !waiting.isEmpty || streamedBody?.isFull == true
-        isReadHeld = !isClosing && (isBehind || !context.channel.isWritable)
-        if !isReadHeld { context.read() }
+        let isBehind: Bool = !pending.isEmpty || streamedBody?.isFull == true
+        isReadPaused = !isClosing && (isBehind || !context.channel.isWritable)
+        if !isReadPaused { context.read() }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -213,7 +214,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// Times the rest of a body, but only while the server is ready to read it.
     private func watchBody(_ context: ChannelHandlerContext) {
         if isClosing { return }
-        var isReady: Bool { waiting.isEmpty && !isSending && context.channel.isWritable }
+        var isReady: Bool { pending.isEmpty && !isSending && context.channel.isWritable }
         switch phase {
         case .reading where isReady: monitor.expect(.body)
         case .streaming(_, let body):
@@ -228,7 +229,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         refuse(.bodyTimeout, incomplete, context: context)
     }
 
-    private func begin(_ head: RequestHead, _ context: ChannelHandlerContext) {
+    private func beginRequest(_ head: RequestHead, _ context: ChannelHandlerContext) {
         idleTimer.noteActivity()
         gate?.noteRequest()
         let request: Request
@@ -252,7 +253,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 guard case .admitting = connection.phase else { return }
                 guard let admission else { return context.close(promise: nil) }
                 connection.proceed(request, admission, context: context)
-                connection.takeWaiting(context)
+                connection.processPending(context)
             }
         }
     }
@@ -261,13 +262,14 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     {
         (extraHeaders, readmits) = (admission.headers, admission.readmits)
         observer = admission.observer
-        let expects = request.headers[.expect]?.lowercased() == "100-continue"
+        let expectsContinue = request.headers[.expect]?.lowercased() == "100-continue"
         let response: Response
         switch admission.verdict {
         case .respond(let early): response = early
         case .accept(let terms):
             do {
-                let waits = try request.bodyLength(atMost: terms.limit.bytes) != 0 && expects
+                let waits =
+                    try request.bodyLength(atMost: terms.limit.bytes) != 0 && expectsContinue
                 if terms.limit.isStreamed {
                     return try streamBody(of: (request, terms), awaitsContinue: waits, context)
                 }
@@ -277,7 +279,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             } catch { response = server.handler.response(for: error) }
         }
         // A client that waits for 100 Continue may next send its body, or another request.
-        respondEarly(response, to: request, closes: expects, context: context)
+        respondEarly(response, to: request, closes: expectsContinue, context: context)
     }
 
     private func sendContinue(_ context: ChannelHandlerContext) {
@@ -289,16 +291,16 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         of reading: Reading, awaitsContinue: Bool, _ context: ChannelHandlerContext
     ) throws {
         let terms: Acceptance = reading.terms
-        guard terms.memory.take(BodyBuffer.memoryCharge) else { throw HTTPFailure.tooManyBodies }
+        guard terms.memory.acquire(BodyBuffer.memoryCharge) else { throw HTTPFailure.tooManyBodies }
         let body = BodyBuffer(limit: terms.limit.bytes, awaitsContinue: awaitsContinue) {
             needsContinue in
             if needsContinue { self.sendContinue(context) }
-            self.takeWaiting(context)
+            self.processPending(context)
         }
         var request: Request = reading.request
         try request.streamBody(from: body.source(on: context.eventLoop))
         phase = .streaming(reading.request, body)
-        answer((request, terms), context)
+        runHandler((request, terms), context)
     }
 
     private func discardBody() {
@@ -317,7 +319,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         send(response, framing, to: request, context: context)
     }
 
-    private func take(_ buffer: inout ByteBuffer, _ context: ChannelHandlerContext) {
+    private func receiveBody(_ buffer: inout ByteBuffer, _ context: ChannelHandlerContext) {
         let count = buffer.readableBytes
         switch phase {
         case .reading(var reading):
@@ -328,14 +330,14 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 return refuse(
                     .bodyTooLarge(bytes: nil, limit: limit), reading.request, context: context)
             }
-            guard reading.terms.memory.take(count) else {
+            guard reading.terms.memory.acquire(count) else {
                 return refuse(.tooManyBodies, reading.request, context: context)
             }
             buffer.withUnsafeReadableBytes { reading.request.body.append(contentsOf: $0) }
             phase = .reading(reading)
         case .streaming(let request, let body):
             do { try body.append(buffer) } catch { refuse(error, request, context: context) }
-        case .idle, .admitting, .discarding, .answering: break
+        case .idle, .admitting, .discarding, .responding: break
         }
     }
 
@@ -346,39 +348,39 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         respondEarly(response, to: request, closes: true, context: context)
     }
 
-    private func finish(_ context: ChannelHandlerContext) {
+    private func finishRequest(_ context: ChannelHandlerContext) {
         monitor.expect(.nothing)
         switch phase {
         case .reading(let reading):
-            phase = .answering(reading.request)
-            answer(reading, context)
+            phase = .responding(reading.request)
+            runHandler(reading, context)
         case .streaming(let request, let body):
-            phase = .answering(request)
+            phase = .responding(request)
             body.end(.success(()))
         case .discarding:
             phase = .idle
-        case .idle, .admitting, .answering: break
+        case .idle, .admitting, .responding: break
         }
     }
 
     // MARK: The response
 
-    private func answer(_ reading: Reading, _ context: ChannelHandlerContext) {
+    private func runHandler(_ reading: Reading, _ context: ChannelHandlerContext) {
         let terms = reading.terms
-        let answer: Answer
-        do { answer = try terms.respond(reading.request) } catch {
-            answer = .now(server.handler.response(for: error))
+        let result: HandlerResult
+        do { result = try terms.respond(reading.request) } catch {
+            result = .now(server.handler.response(for: error))
         }
-        if case .now(let response) = answer { return reply(terms.memory) { response } }
+        if case .now(let response) = result { return reply(terms.memory) { response } }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        answer.resolve(on: server.executor, isUrgent: terms.isUrgent) {
+        result.resolve(on: server.executor, isUrgent: terms.isUrgent) {
             [memory = terms.memory] make in
             // Build the response on the event loop, to keep the store's writer thread free.
             bound.eventLoop.execute { bound.value.reply(memory, with: make) }
         }
     }
 
-    private func reply(_ memory: Claim, with make: () throws -> Response) {
+    private func reply(_ memory: QuotaClaim, with make: () throws -> Response) {
         memory.release()
         var response: Response
         do { response = try make() } catch { response = server.handler.response(for: error) }
@@ -388,7 +390,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             return
         }
         // The client may have gone meanwhile.
-        guard case .answering(let request) = phase else { return }
+        guard case .responding(let request) = phase else { return }
         server.complete(&response, to: request, adding: extraHeaders)
         send(response, request.head.framing, to: request, context: context)
     }
@@ -398,7 +400,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context: ChannelHandlerContext
     ) {
         isSending = true
-        let isLast = ends || (isInputClosed && waiting.isEmpty)
+        let isLast = shouldClose || (isInputClosed && pending.isEmpty)
         var framing: Framing = framing
         framing.isKeptAlive = framing.keepsAlive(response.body) && !isLast
         let encoded = EncodedResponse(response, framing, dateLines: server.dates.lines)
@@ -415,7 +417,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .stream(let produce):
             return start(produce, framing.isKeptAlive, inChunks: encoded.isChunked, on: context)
         }
-        end(framing.isKeptAlive, context)
+        finishResponse(framing.isKeptAlive, context)
     }
 
     private func start(
@@ -426,26 +428,26 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let writer = ResponseWriter(channel: context.channel, isChunked: inChunks)
         stream = Task(executorPreference: server.executor) {
-            let isWhole = (try? await produce(writer)) != nil
+            let isComplete = (try? await produce(writer)) != nil
             bound.eventLoop.execute {
                 let (connection, context) = bound.value
                 connection.stream = nil
                 // Omit the final chunk, so that a truncated response does not look complete.
-                guard isWhole else { return context.close(promise: nil) }
+                guard isComplete else { return context.close(promise: nil) }
                 if inChunks { context.write(NIOAny(ByteBuffer(string: "0\r\n\r\n")), promise: nil) }
-                connection.end(keepsAlive, context)
+                connection.finishResponse(keepsAlive, context)
             }
         }
     }
 
-    private func end(_ keepsAlive: Bool, _ context: ChannelHandlerContext) {
+    private func finishResponse(_ keepsAlive: Bool, _ context: ChannelHandlerContext) {
         idleTimer.noteActivity()
         isSending = false
-        if case .answering = phase { phase = .idle }
+        if case .responding = phase { phase = .idle }
         // The write can re-enter `processPending`, which must not start another request then.
-        if !keepsAlive || ends { isClosing = true }
+        if !keepsAlive || shouldClose { isClosing = true }
         context.flush()
-        guard isClosing else { return takeWaiting(context) }
+        guard isClosing else { return processPending(context) }
         // Many clients read the response only after they have sent the whole request.
         let isEarly = if case .discarding = phase { true } else { false }
         closeAfterDelivery(context, expecting: isEarly ? .discardedBody : .nothing)
@@ -456,7 +458,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     ) {
         isClosing = true
         if streamedBody != nil { discardBody() }
-        waiting.removeAll()
+        pending.removeAll()
         monitor.closeAfterDelivery(expecting: input)
         resumeReading(context)
     }

@@ -5,7 +5,7 @@ internal import NIOPosix
 internal import Synchronization
 
 /// The channel event that tells connections that the server is shutting down.
-struct ServerEnds: Sendable {}
+struct ServerShutdown: Sendable {}
 
 package enum Endpoint: Sendable {
     case tcp(host: String, port: Int)
@@ -20,7 +20,7 @@ package enum Endpoint: Sendable {
 /// may block runs on `executor`, never on an event loop.
 package final class HTTPServer: Sendable {
     /// How long connections may take to finish during shutdown.
-    private static let secondsToEnd: Int64 = 2
+    private static let shutdownSeconds: Int64 = 2
 
     static let headBytesMax = 32 * 1024
     static let fieldBytesMax = 8 * 1024
@@ -38,7 +38,7 @@ package final class HTTPServer: Sendable {
     let dates: HTTPDates
     let cache = ReplayCache()
     private let name: String
-    private let connections: Connections?
+    private let connections: ConnectionLimiter?
     private let onTimeout: @Sendable (ClientTimeout) -> Void
 
     /// - Parameters:
@@ -48,7 +48,7 @@ package final class HTTPServer: Sendable {
     ///   - onTimeout: called on an event loop for each client that makes too little progress.
     package init(
         name: String, handler: any RequestHandler, executor: any TaskExecutor,
-        connections: Connections?, encryption: Encryption?,
+        connections: ConnectionLimiter?, encryption: Encryption?,
         onTimeout: @escaping @Sendable (ClientTimeout) -> Void = { _ in }
     ) {
         self.name = name
@@ -63,7 +63,7 @@ package final class HTTPServer: Sendable {
     /// Compresses a response and adds the headers that every response has.
     func complete(_ response: inout Response, to request: Request, adding more: Fields) {
         // Under TLS, compressed lengths would reveal the content to an eavesdropper (CRIME).
-        if encryption == nil { response = response.coded(for: request) }
+        if encryption == nil { response = response.compressed(for: request) }
         handler.decorate(&response, for: request)
         for (field, value) in more.entries {
             // A header that both have is a list, such as Vary.
@@ -89,14 +89,14 @@ package final class HTTPServer: Sendable {
         } onCancel: {
             listener.close(promise: nil)
         }
-        let left = open.end()
-        for channel in left {
-            channel.pipeline.fireUserInboundEventTriggered(ServerEnds())
-            channel.eventLoop.scheduleTask(in: .seconds(Self.secondsToEnd)) {
+        let remaining = open.shutDown()
+        for channel in remaining {
+            channel.pipeline.fireUserInboundEventTriggered(ServerShutdown())
+            channel.eventLoop.scheduleTask(in: .seconds(Self.shutdownSeconds)) {
                 channel.close(promise: nil)
             }
         }
-        for channel in left { try? await channel.closeFuture.get() }
+        for channel in remaining { try? await channel.closeFuture.get() }
         cache.removeAll()
     }
 
@@ -154,27 +154,27 @@ package final class HTTPServer: Sendable {
 private final class OpenConnections: Sendable {
     private struct State {
         var channels: [ObjectIdentifier: any Channel] = [:]
-        var hasEnded = false
+        var isShutDown = false
     }
 
     private let state = Mutex(State())
 
     func add(_ channel: any Channel) {
         let id = ObjectIdentifier(channel)
-        let hasEnded = state.withLock { state in
+        let isShutDown = state.withLock { state in
             state.channels[id] = channel
-            return state.hasEnded
+            return state.isShutDown
         }
         channel.closeFuture.whenComplete { _ in
             self.state.withLock { $0.channels[id] = nil }
         }
-        if hasEnded { channel.close(promise: nil) }
+        if isShutDown { channel.close(promise: nil) }
     }
 
     /// Returns the open connections. Any that is added later is closed at once.
-    func end() -> [any Channel] {
+    func shutDown() -> [any Channel] {
         state.withLock { state in
-            state.hasEnded = true
+            state.isShutDown = true
             return Array(state.channels.values)
         }
     }

@@ -10,24 +10,24 @@ package final class Peer: Sendable {
     /// Identifies the client's host: its IPv4 address or IPv6 network. Nil for loopback.
     package let host: String?
     package let isLoopback: Bool
-    private let connection: Connections.ID
-    private let hasGreeted = Atomic<Bool>(false)
+    private let connection: ConnectionLimiter.ID
+    private let authenticated = Atomic<Bool>(false)
     private let replays: Atomic<Int> = Atomic(0)
     private let replayPeriod: Atomic<Int> = Atomic(-1)
-    private let storedNote = Mutex<(any AnyObject & Sendable)?>(nil)
+    private let storedState = Mutex<(any AnyObject & Sendable)?>(nil)
 
-    init(_ remote: SocketAddress?, on connection: Connections.ID) {
+    init(_ remote: SocketAddress?, on connection: ConnectionLimiter.ID) {
         let host: String = ConnectionGuard.host(remote)
         self.host = host == ConnectionGuard.loopback ? nil : host
         self.connection = connection
         address = remote?.ipAddress
-        isLoopback = Connections.isLoopback(address ?? "")
+        isLoopback = ConnectionLimiter.isLoopback(address ?? "")
     }
 
     /// What the handler keeps for the next request of this connection.
-    package var note: (any AnyObject & Sendable)? {
-        get { storedNote.withLock { $0 } }
-        set { storedNote.withLock { $0 = newValue } }
+    package var handlerState: (any AnyObject & Sendable)? {
+        get { storedState.withLock { $0 } }
+        set { storedState.withLock { $0 = newValue } }
     }
 
     /// Counts a cached response. The first call in each period returns and resets the count.
@@ -38,11 +38,13 @@ package final class Peer: Sendable {
         return replays.exchange(0, ordering: .relaxed)
     }
 
-    package var isKnown: Bool { hasGreeted.load(ordering: .relaxed) }
+    package var isAuthenticated: Bool { authenticated.load(ordering: .relaxed) }
 
     /// See `ConnectionLimiter.markAuthenticated`. Success lasts for the whole connection.
-    package func greet(among connections: Connections) -> Bool {
-        if !isKnown, connections.greet(connection) { hasGreeted.store(true, ordering: .relaxed) }
-        return isKnown
+    package func markAuthenticated(in connections: ConnectionLimiter) -> Bool {
+        if !isAuthenticated, connections.markAuthenticated(connection) {
+            authenticated.store(true, ordering: .relaxed)
+        }
+        return isAuthenticated
     }
 }

@@ -30,7 +30,7 @@ struct PlainHead {
         let isRead: Bool = length == 0 && (isForHead || method == .GET)
         head = RequestHead(
             method, target.text, headers: fields,
-            framing: Framing(isForHead: isForHead, isKeptAlive: true, isOld: false),
+            framing: Framing(isForHead: isForHead, isKeptAlive: true, isHTTP10: false),
             cacheKey: isRead ? Array(bytes[..<rest.startIndex]) : nil)
     }
 

@@ -4,29 +4,29 @@ internal import Synchronization
 
 /// A limit on a shared resource, such as connections or memory. No client may hold more than half
 /// of it, so a faulty or hostile one cannot starve the others.
-package final class Allowance: Sendable {
+package final class Quota: Sendable {
     private struct State {
-        var taken = 0
+        var used = 0
         var byOwner: [String: Int] = [:]
     }
 
     private let total: Int
-    private let refused: @Sendable () -> Void
+    private let onRefusal: @Sendable () -> Void
     private let state = Mutex(State())
 
     /// - Parameter onRefusal: called for each refusal, for metrics.
-    package init(total: Int, refused: @escaping @Sendable () -> Void) {
+    package init(total: Int, onRefusal: @escaping @Sendable () -> Void) {
         self.total = total
-        self.refused = refused
+        self.onRefusal = onRefusal
     }
 
     /// Returns false if the amount would exceed the total or the owner's half of it.
-    func take(_ amount: Int, for owner: String) -> Bool {
-        let isTaken = state.withLock { state in
+    func acquire(_ amount: Int, for owner: String) -> Bool {
+        let isAcquired = state.withLock { state in
             let index = state.byOwner.index(forKey: owner)
             let own: Int = index.map { state.byOwner.values[$0] } ?? 0
-            guard amount <= total - state.taken, amount <= total / 2 - own else { return false }
-            state.taken += amount
+            guard amount <= total - state.used, amount <= total / 2 - own else { return false }
+            state.used += amount
             if let index {
                 state.byOwner.values[index] += amount
             } else {
@@ -34,18 +34,18 @@ package final class Allowance: Sendable {
             }
             return true
         }
-        if !isTaken { refused() }
-        return isTaken
+        if !isAcquired { onRefusal() }
+        return isAcquired
     }
 
-    func give(_ amount: Int, of owner: String) {
+    func release(_ amount: Int, of owner: String) {
         state.withLock { state in
             guard let index = state.byOwner.index(forKey: owner),
                 state.byOwner.values[index] >= amount
             else {
                 preconditionFailure("released more than was acquired")
             }
-            state.taken -= amount
+            state.used -= amount
             state.byOwner.values[index] -= amount
             if state.byOwner.values[index] == 0 { state.byOwner.remove(at: index) }
         }
@@ -53,20 +53,20 @@ package final class Allowance: Sendable {
 }
 
 /// The part of a `Quota` that one request or feed holds until it ends.
-package final class Claim: Sendable {
-    private let allowance: Allowance
+package final class QuotaClaim: Sendable {
+    private let quota: Quota
     private let owner: String
     private let amount = Mutex(0)
 
-    package init(on allowance: Allowance, for owner: String) {
-        self.allowance = allowance
+    package init(on quota: Quota, for owner: String) {
+        self.quota = quota
         self.owner = owner
     }
 
     deinit { release() }
 
-    package func take(_ more: Int) -> Bool {
-        guard allowance.take(more, for: owner) else { return false }
+    package func acquire(_ more: Int) -> Bool {
+        guard quota.acquire(more, for: owner) else { return false }
         amount.withLock { $0 += more }
         return true
     }
@@ -76,6 +76,6 @@ package final class Claim: Sendable {
             defer { amount = 0 }
             return amount
         }
-        if held > 0 { allowance.give(held, of: owner) }
+        if held > 0 { quota.release(held, of: owner) }
     }
 }

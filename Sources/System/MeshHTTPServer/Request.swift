@@ -18,7 +18,8 @@ package struct Request: Sendable {
 
     /// - Throws: `HTTPFailure` if the target is too long or the host is ambiguous.
     package init(
-        _ head: HTTPRequestHead, from remoteAddress: SocketAddress?, on connection: Connections.ID
+        _ head: HTTPRequestHead, from remoteAddress: SocketAddress?,
+        on connection: ConnectionLimiter.ID
     ) throws {
         try self.init(RequestHead(head), from: Peer(remoteAddress, on: connection))
     }

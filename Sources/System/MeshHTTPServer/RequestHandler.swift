@@ -53,16 +53,16 @@ package struct Admission: Sendable {
 /// The terms on which a request body is read, and what happens to the complete request.
 package struct Acceptance: Sendable {
     let limit: BodyLimit
-    let memory: Claim
+    let memory: QuotaClaim
     let isUrgent: Bool
-    let respond: @Sendable (Request) throws -> Answer
+    let respond: @Sendable (Request) throws -> HandlerResult
 
     /// - Parameters:
     ///   - memory: is charged for the body until the response is ready.
     ///   - isUrgent: runs an asynchronous answer outside the executor, so that it never queues.
     package init(
-        limit: BodyLimit, memory: Claim, isUrgent: Bool,
-        respond: @escaping @Sendable (Request) throws -> Answer
+        limit: BodyLimit, memory: QuotaClaim, isUrgent: Bool,
+        respond: @escaping @Sendable (Request) throws -> HandlerResult
     ) {
         self.limit = limit
         self.memory = memory
@@ -84,21 +84,21 @@ package struct BodyLimit: Sendable {
 }
 
 /// A response, or the way to obtain one.
-package enum Answer: Sendable {
+package enum HandlerResult: Sendable {
     /// Takes a function that builds the response. Call it once, from any thread; the function runs
     /// on the connection's event loop.
     package typealias Reply = @Sendable (@escaping @Sendable () throws -> Response) -> Void
 
     case now(Response)
     /// Continues on the server's executor, where blocking is allowed.
-    case blocking(@Sendable () throws -> Answer)
+    case blocking(@Sendable () throws -> HandlerResult)
     /// Runs as a task on the server's executor.
     case later(@Sendable () async throws -> Response)
     /// Starts on the current thread and replies later, which saves the thread changes of a task.
     case callback(@Sendable (@escaping Reply) -> Void)
 
     /// Builds the response on the server's executor.
-    package static func read(_ make: @escaping @Sendable () throws -> Response) -> Answer {
+    package static func read(_ make: @escaping @Sendable () throws -> Response) -> HandlerResult {
         .blocking { .now(try make()) }
     }
 

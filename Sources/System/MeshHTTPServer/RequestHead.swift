@@ -70,7 +70,9 @@ final class RequestHead: Sendable {
     func validate() throws(HTTPFailure) {
         guard targetBytes <= Self.targetBytesMax else { throw .targetTooLong(bytes: targetBytes) }
         let hosts: Int = headers.count(of: .host)
-        guard hosts == 1 || (hosts == 0 && framing.isOld) else { throw .hostHeaders(count: hosts) }
+        guard hosts == 1 || (hosts == 0 && framing.isHTTP10) else {
+            throw .hostHeaders(count: hosts)
+        }
     }
 }
 

@@ -18,7 +18,7 @@ package struct Response: Sendable {
     /// Whether it streams until either side closes. Such feeds are too many to compress.
     package var isEndless = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
-    package var codedBodies: CodedBodies?
+    package var compressedBodies: CompressedBodies?
     /// Tells whether the same request would still get this response. See `ReplayCache`.
     package var isCurrent: (@Sendable () -> Bool)?
     /// The handler's name for the error that it reports.

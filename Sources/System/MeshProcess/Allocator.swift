@@ -30,7 +30,7 @@ package enum Allocator {
     }
 
     /// Gives free memory back to the system.
-    package static func giveBack() {
+    package static func trim() {
         typealias Trim = @convention(c) (Int) -> CInt
         _ = function("malloc_trim", as: Trim.self)?(0)
     }

@@ -8,7 +8,7 @@ package enum MemoryDumps {
     private static let setDumpable: CInt = 4
 
     /// Disables core dumps, and stops other processes of the same user from reading the memory.
-    package static func forbid() {
+    package static func disable() {
         var none = rlimit(rlim_cur: 0, rlim_max: 0)
         setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &none)
         // The limit does not apply to dumps that the kernel pipes to a collector, so `prctl` is

@@ -22,8 +22,8 @@ package enum StandardStream: Int32, Sendable {
             if count > 0 {
                 written += count
             } else if errno == EAGAIN {
-                var place = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
-                poll(&place, 1, 1000)
+                var descriptor = pollfd(fd: rawValue, events: Int16(POLLOUT), revents: 0)
+                poll(&descriptor, 1, 1000)
             } else if errno != EINTR {
                 return errno
             }

@@ -25,10 +25,10 @@ package struct Subprocess: Sendable {
         _ path: String, arguments: [String], environment: [String: String]? = nil,
         streams: [Int32: SystemFile] = [:], isolating isolation: Set<Isolation> = []
     ) throws {
-        let words: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) }
+        let argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) }
         let variables: [UnsafeMutablePointer<CChar>?] =
             (environment ?? ProcessInfo.processInfo.environment).map { strdup("\($0)=\($1)") }
-        defer { for text in words + variables { free(text) } }
+        defer { for text in argv + variables { free(text) } }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
@@ -47,7 +47,7 @@ package struct Subprocess: Sendable {
         if isolation.contains(.signals) { Self.isolateSignals(&attributes) }
         var id = pid_t()
         let code: CInt = withExtendedLifetime(streams) {
-            posix_spawn(&id, path, &actions, &attributes, words + [nil], variables + [nil])
+            posix_spawn(&id, path, &actions, &attributes, argv + [nil], variables + [nil])
         }
         guard code == 0 else { throw SystemError(path, code: code) }
         self.id = id

@@ -41,12 +41,12 @@ public final class DatabasePool: Sendable {
     public func withWriter<T>(_ body: (Database) throws -> T) throws -> T { try writer.lend(body) }
 
     /// Runs `body` in a read transaction, which sees one snapshot of the database.
-    @inlinable public func look<T>(_ body: (Database) throws -> T) throws -> T {
+    @inlinable public func read<T>(_ body: (Database) throws -> T) throws -> T {
         try withReader { db in try db.transaction("BEGIN DEFERRED") { try body(db) } }
     }
 
     /// Runs `body` in a write transaction, which is rolled back if it throws.
-    @inlinable public func change<T>(_ body: (Database) throws -> T) throws -> T {
+    @inlinable public func write<T>(_ body: (Database) throws -> T) throws -> T {
         try withWriter { db in try db.transaction("BEGIN IMMEDIATE") { try body(db) } }
     }
 

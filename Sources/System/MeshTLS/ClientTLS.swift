@@ -35,7 +35,7 @@ package struct ClientTLS: Sendable {
                 throw TLSError("cannot read CA certificates from \(authority ?? "this host")")
             }
         #else
-            throw .left
+            throw .notBuilt
         #endif
     }
 
@@ -47,7 +47,7 @@ package struct ClientTLS: Sendable {
             return try NIOSSLClientHandler(
                 context: context, serverHostname: isAddress ? nil : host)
         #else
-            throw TLSError.left
+            throw TLSError.notBuilt
         #endif
     }
 }

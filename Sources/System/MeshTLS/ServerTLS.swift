@@ -33,7 +33,7 @@ package struct TLSError: Error, CustomStringConvertible {
 
     #if !TLS
         /// The error of a build that leaves TLS out.
-        static let left = TLSError(
+        static let notBuilt = TLSError(
             "this program was built without TLS; build it with: swift build -c release --traits TLS"
         )
     #endif
@@ -62,22 +62,22 @@ package final class ServerTLS: Sendable {
     ///   - key: a PEM file with the private key.
     ///   - onReloadError: called if changed files are invalid. The old ones then stay in use.
     package init(
-        certificate: String, key: String, complain: @escaping @Sendable (String) -> Void
+        certificate: String, key: String, onReloadError: @escaping @Sendable (String) -> Void
     ) throws(TLSError) {
         #if TLS
-            (self.certificate, self.key, self.complain) = (certificate, key, complain)
+            (self.certificate, self.key, self.complain) = (certificate, key, onReloadError)
             state = Mutex(try Self.read(certificate, key))
         #else
-            throw .left
+            throw .notBuilt
         #endif
     }
 
     package func reloadIfChanged() {
         #if TLS
             state.withLock { state in
-                let now = Self.stamp(certificate, key)
-                guard now != state.seen else { return }
-                state.seen = now
+                let current = Self.stamp(certificate, key)
+                guard current != state.seen else { return }
+                state.seen = current
                 do throws(TLSError) {
                     var new: State = try Self.read(certificate, key)
                     // Rewriting the same certificate must not undo its renewal.
@@ -122,12 +122,12 @@ package final class ServerTLS: Sendable {
             reloadIfChanged()
             return NIOSSLServerHandler(context: state.withLock(\.context))
         #else
-            throw .left
+            throw .notBuilt
         #endif
     }
 
     /// When the certificate expires, in seconds since 1970.
-    package var end: Int {
+    package var expiry: Int {
         #if TLS
             state.withLock(\.end)
         #else
@@ -140,27 +140,28 @@ package final class ServerTLS: Sendable {
     extension ServerTLS {
         private static func read(_ certificate: String, _ key: String) throws(TLSError) -> State {
             // Take the versions first, so that the next connection notices a concurrent change.
-            let seen = stamp(certificate, key)
+            let versions = stamp(certificate, key)
             let chain: [NIOSSLCertificate]
             do { chain = try NIOSSLCertificate.fromPEMFile(certificate) } catch {
                 throw TLSError("cannot read a PEM certificate from \(certificate)")
             }
-            let secret: NIOSSLPrivateKey
-            do { secret = try NIOSSLPrivateKey(file: key, format: .pem) } catch {
+            let privateKey: NIOSSLPrivateKey
+            do { privateKey = try NIOSSLPrivateKey(file: key, format: .pem) } catch {
                 throw TLSError("cannot read a PEM private key from \(key)")
             }
             guard let first = chain.first else {
                 throw TLSError("\(certificate) contains no certificate")
             }
             var configuration = TLSConfiguration.makeServerConfiguration(
-                certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(secret))
+                certificateChain: chain.map { .certificate($0) },
+                privateKey: .privateKey(privateKey))
             configuration.minimumTLSVersion = .tlsv12
             configuration.applicationProtocols = ["http/1.1"]
             // All output is sent before a close, so the peer's close_notify is hardly needed.
             configuration.shutdownTimeout = .milliseconds(200)
             do {
                 return State(
-                    context: try NIOSSLContext(configuration: configuration), seen: seen,
+                    context: try NIOSSLContext(configuration: configuration), seen: versions,
                     end: Int(first.notValidAfter), configuration: configuration,
                     certificates: (try first.toDERBytes(), nil))
             } catch {

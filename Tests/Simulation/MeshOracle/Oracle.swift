@@ -57,38 +57,40 @@ public struct Oracle: Sendable {
         var holders: Set<DiskID> = []
         /// The first reason for which it may be missing: every disk that was known to hold it was
         /// lost, or its author's revocation may have cut it off.
-        var mayBeLost: Exemption?
+        var lossExemption: Exemption?
         /// Whether it must never be shown, because it was refused or lies past a revocation cutoff.
-        var isCut = false
+        var isRejected = false
         /// The first reason for which it may be shown although it was replaced. Its successor may
         /// be in a writer generation that a revocation has cut off entirely, on another branch of a
         /// fork, or one of two copies of a retried write.
-        var mayReturn: Exemption?
+        var revivalExemption: Exemption?
         /// The branch of a forked log that it belongs to, or nil if the log has not forked.
-        var history: Int?
+        var branch: Int?
         /// The other disks that applied it as a retry.
-        var takers: Set<DiskID> = []
+        var retryDisks: Set<DiskID> = []
         /// The disks of the site at which it was applied twice; empty if it was applied once.
-        var site: Set<DiskID> = []
-        var isForked: Bool { history != nil }
+        var retrySite: Set<DiskID> = []
+        var isForked: Bool { branch != nil }
 
-        mutating func allowLoss(_ reason: Exemption) { mayBeLost = mayBeLost ?? reason }
+        mutating func allowLoss(_ reason: Exemption) { lossExemption = lossExemption ?? reason }
 
-        mutating func allowReturn(_ reason: Exemption) { mayReturn = mayReturn ?? reason }
+        mutating func allowRevival(_ reason: Exemption) {
+            revivalExemption = revivalExemption ?? reason
+        }
     }
 
     private var writes: [Write] = []
     private var byCell: [Cell: [WriteID]] = [:]
     /// Cells that a Byzantine server has written. Servers need only agree about them.
-    private var spoiled: Set<Cell> = []
+    private var byzantineCells: Set<Cell> = []
     private var revoked: Set<DiskID> = []
     private var departed: Set<DiskID> = []
     /// Servers that cannot be relied on to reconcile retries.
     private var impaired: Set<DiskID> = []
-    private var forked: [DiskID: Int] = [:]
+    private var forkCounts: [DiskID: Int] = [:]
     /// Cells in which another server replaced a value from a forked log.
-    private var confused: Set<Cell> = []
-    private var told: [String: [Cell: [WriteID]]] = [:]
+    private var ambiguousCells: Set<Cell> = []
+    private var consumerViews: [String: [Cell: [WriteID]]] = [:]
 
     /// Creates an oracle with an empty history.
     public init() {}
@@ -117,30 +119,32 @@ public struct Oracle: Sendable {
         writes.append(
             Write(
                 cell: cell, kind: kind, isDeletion: isDeletion, replaces: replaces, disk: disk,
-                history: forked[disk]))
-        if forked[disk] != nil { writes[writes.count - 1].allowReturn(.fork) }
+                branch: forkCounts[disk]))
+        if forkCounts[disk] != nil { writes[writes.count - 1].allowRevival(.fork) }
         byCell[cell, default: []].append(writes.count - 1)
-        confuse(cell, replaces, disk: disk)
+        markIfAmbiguous(cell, replaces, disk: disk)
         // A server that is unaware of its revocation still writes, but no peer accepts the result.
-        writes[writes.count - 1].isCut = revoked.contains(disk)
+        writes[writes.count - 1].isRejected = revoked.contains(disk)
         return writes.count - 1
     }
 
     /// Records an acknowledgement, which means that the write is on that server's disk.
     public mutating func acknowledge(_ id: WriteID, on disk: DiskID? = nil) {
         writes[id].isAcknowledged = true
-        hold(id, on: disk ?? writes[id].disk)
+        addReplica(id, on: disk ?? writes[id].disk)
     }
 
     /// Records that another server of `site`, which showed `saw`, applied a retry of the write.
     ///
     /// The write must be shown only once, and whatever replaces one copy replaces both. A value
     /// that it replaced on only one of the two servers may or may not be shown.
-    public mutating func again(_ id: WriteID, saw: [WriteID], on disk: DiskID, site: Set<DiskID>) {
-        writes[id].takers.insert(disk)
-        writes[id].site.formUnion(site)
+    public mutating func recordRetry(
+        _ id: WriteID, saw: [WriteID], on disk: DiskID, site: Set<DiskID>
+    ) {
+        writes[id].retryDisks.insert(disk)
+        writes[id].retrySite.formUnion(site)
         // A revocation of the first server does not invalidate this server's copy.
-        if !revoked.contains(disk) { writes[id].isCut = false }
+        if !revoked.contains(disk) { writes[id].isRejected = false }
         guard writes[id].kind == .register else { return }
         let held = (byCell[writes[id].cell] ?? []).filter { writes[$0].holders.contains(disk) }
         var replacedHere: Set<WriteID> = []
@@ -150,13 +154,13 @@ public struct Oracle: Sendable {
         }
         replacedHere.remove(id)
         for replaced in replacedHere.symmetricDifference(writes[id].replaces) {
-            writes[replaced].allowReturn(.retry)
+            writes[replaced].allowRevival(.retry)
         }
         writes[id].replaces.formUnion(replacedHere)
     }
 
     /// Records that a server lost data or has a wrong clock, so its site may not reconcile retries.
-    public mutating func impair(_ disk: DiskID) { impaired.insert(disk) }
+    public mutating func markImpaired(_ disk: DiskID) { impaired.insert(disk) }
 
     /// Whether all servers of a site can reconcile retries.
     public func reconcilesRetries(at site: Set<DiskID>) -> Bool {
@@ -164,19 +168,19 @@ public struct Oracle: Sendable {
     }
 
     /// Records that a write was refused, so that it must never be shown.
-    public mutating func refuse(_ id: WriteID) { writes[id].isCut = true }
+    public mutating func refuse(_ id: WriteID) { writes[id].isRejected = true }
 
     /// Records the values that a server showed for a cell.
     ///
     /// - Parameter isIntact: Whether the disk has never been corrupted. A corrupt disk may show a
     ///   value whose proof of authorship is lost, so it does not count as a replica.
     public mutating func observe(
-        _ cell: Cell, shows values: [WriteID], on disk: DiskID, isSound: Bool = true
+        _ cell: Cell, shows values: [WriteID], on disk: DiskID, isIntact: Bool = true
     ) {
         for value in values where writes.indices.contains(value) {
             if !revoked.contains(disk) { writes[value].wasShown = true }
             // The writes that this value replaces may never have reached this disk.
-            if isSound { hold(value, on: disk) }
+            if isIntact { addReplica(value, on: disk) }
         }
     }
 
@@ -184,24 +188,24 @@ public struct Oracle: Sendable {
     ///
     /// The server reuses sequence numbers, so its log forks. A value that only one of the two
     /// branches replaced may be shown again.
-    public mutating func fork(_ disks: Set<DiskID>, but kept: Set<WriteID>) {
+    public mutating func recordFork(_ disks: Set<DiskID>, keeping kept: Set<WriteID>) {
         for id in writes.indices where disks.contains(writes[id].disk) && !kept.contains(id) {
-            if writes[id].history == nil { writes[id].history = 0 }
-            writes[id].allowReturn(.fork)
+            if writes[id].branch == nil { writes[id].branch = 0 }
+            writes[id].allowRevival(.fork)
         }
-        for disk in disks { forked[disk, default: 0] += 1 }
+        for disk in disks { forkCounts[disk, default: 0] += 1 }
         for id in writes.indices {
-            confuse(writes[id].cell, writes[id].replaces, disk: writes[id].disk)
+            markIfAmbiguous(writes[id].cell, writes[id].replaces, disk: writes[id].disk)
         }
     }
 
     /// If another server replaces a value from a forked log, no replica can determine which branch
     /// its writer had read.
-    private mutating func confuse(_ cell: Cell, _ replaced: Set<WriteID>, disk: DiskID) {
-        guard forked[disk] == nil, replaced.contains(where: { writes[$0].isForked }) else {
+    private mutating func markIfAmbiguous(_ cell: Cell, _ replaced: Set<WriteID>, disk: DiskID) {
+        guard forkCounts[disk] == nil, replaced.contains(where: { writes[$0].isForked }) else {
             return
         }
-        confused.insert(cell)
+        ambiguousCells.insert(cell)
     }
 
     /// Records that a client deletes an object while corruption hides one of its fields.
@@ -214,35 +218,35 @@ public struct Oracle: Sendable {
     }
 
     /// Records that a Byzantine server has written arbitrary values to a cell.
-    public mutating func spoil(_ cell: Cell) { spoiled.insert(cell) }
+    public mutating func markByzantine(_ cell: Cell) { byzantineCells.insert(cell) }
 
     /// Records that a disk was wiped or rolled back, and has lost every write except `kept`.
-    public mutating func lose(
-        _ disk: DiskID, but kept: Set<WriteID> = [], because reason: Exemption = .lostDisk
+    public mutating func recordLoss(
+        _ disk: DiskID, keeping kept: Set<WriteID> = [], because reason: Exemption = .lostDisk
     ) {
-        impair(disk)
+        markImpaired(disk)
         for id in writes.indices where writes[id].holders.contains(disk) && !kept.contains(id) {
             writes[id].holders.remove(disk)
-            forfeitIfLost(id, because: reason)
+            exemptIfLost(id, because: reason)
         }
     }
 
     /// Records that a server leaves the mesh after handing all its writes over to `target`.
     ///
     /// From now on the target must keep them, and the departed disk does not count as a replica.
-    public mutating func leave(_ disk: DiskID, to heir: DiskID) {
+    public mutating func recordHandoff(_ disk: DiskID, to target: DiskID) {
         let all = held(on: disk)
         departed.insert(disk)
-        place(all, on: heir)
+        recordReplicas(all, on: target)
         for id in all { writes[id].holders.remove(disk) }
     }
 
-    private mutating func hold(_ id: WriteID, on disk: DiskID) {
+    private mutating func addReplica(_ id: WriteID, on disk: DiskID) {
         if !departed.contains(disk) { writes[id].holders.insert(disk) }
     }
 
     /// A write that only revoked servers hold can never reach another server.
-    private mutating func forfeitIfLost(_ id: WriteID, because reason: Exemption) {
+    private mutating func exemptIfLost(_ id: WriteID, because reason: Exemption) {
         if writes[id].holders.isSubset(of: revoked) { writes[id].allowLoss(reason) }
     }
 
@@ -252,8 +256,8 @@ public struct Oracle: Sendable {
     }
 
     /// Records that a disk holds these writes, for example because it is a clone.
-    public mutating func place(_ held: Set<WriteID>, on disk: DiskID) {
-        for id in held { hold(id, on: disk) }
+    public mutating func recordReplicas(_ held: Set<WriteID>, on disk: DiskID) {
+        for id in held { addReplica(id, on: disk) }
     }
 
     /// Records the revocation of the server that owns `disks`.
@@ -263,8 +267,8 @@ public struct Oracle: Sendable {
     public mutating func revoke(_ disks: Set<DiskID>, witness shown: [Cell: [WriteID]]) {
         revoked.formUnion(disks)
         for id in writes.indices
-        where disks.contains(writes[id].disk) || !writes[id].takers.isDisjoint(with: disks) {
-            writes[id].allowReturn(.revocation)
+        where disks.contains(writes[id].disk) || !writes[id].retryDisks.isDisjoint(with: disks) {
+            writes[id].allowRevival(.revocation)
             let isShown = shown[writes[id].cell]?.contains(id) ?? false
             if isShown { continue }
             // The witness may have had this write if it shows a successor. A successor that is a
@@ -274,25 +278,26 @@ public struct Oracle: Sendable {
                     && (writes[other].isDeletion
                         || shown[writes[id].cell]?.contains(other) ?? false)
             }
-            if isKnown || writes[id].isDeletion || !writes[id].takers.isEmpty {
+            if isKnown || writes[id].isDeletion || !writes[id].retryDisks.isEmpty {
                 writes[id].allowLoss(.revocation)
             } else {
-                writes[id].isCut = true
+                writes[id].isRejected = true
             }
         }
         for id in writes.indices where !writes[id].holders.isDisjoint(with: disks) {
-            forfeitIfLost(id, because: .revocation)
+            exemptIfLost(id, because: .revocation)
         }
     }
 
     /// Records what a change feed consumer read from a cell after an event for it.
-    public mutating func tell(_ follower: String, _ cell: Cell, shows values: [WriteID]) {
-        told[follower, default: [:]][cell] = values.sorted()
+    public mutating func recordFeedEvent(_ consumer: String, _ cell: Cell, shows values: [WriteID])
+    {
+        consumerViews[consumer, default: [:]][cell] = values.sorted()
     }
 
     /// Replaces a consumer's view with the full listing that it has read after a feed reset.
-    public mutating func restart(_ follower: String, _ all: [Cell: [WriteID]]) {
-        told[follower] = all.mapValues { $0.sorted() }
+    public mutating func recordResync(_ consumer: String, _ all: [Cell: [WriteID]]) {
+        consumerViews[consumer] = all.mapValues { $0.sorted() }
     }
 
     // MARK: Checking
@@ -303,23 +308,25 @@ public struct Oracle: Sendable {
     ///   - shown: The values of every cell, in the server's order.
     ///   - reads: Whether the server holds a scope.
     /// - Returns: The first violation, or nil.
-    public func judge(_ shown: [Cell: [WriteID]], reads: (String) -> Bool) -> String? {
+    public func check(_ shown: [Cell: [WriteID]], reads: (String) -> Bool) -> String? {
         for (cell, values) in shown.sorted(by: { $0.key < $1.key }) {
-            if spoiled.contains(cell) { continue }
+            if byzantineCells.contains(cell) { continue }
             for value in values {
                 // After a fork, the author may rewrite a value whose original also survives.
-                let isOnce = values.count { $0 == value } == 1
-                if !isOnce, !(writes.indices.contains(value) && writes[value].isForked) {
+                let isUnique = values.count { $0 == value } == 1
+                if !isUnique, !(writes.indices.contains(value) && writes[value].isForked) {
                     return "\(cell) shows \(value) twice"
                 }
                 guard writes.indices.contains(value), writes[value].cell == cell else {
                     return "\(cell) shows \(value), which nobody wrote there"
                 }
-                if let fault = fault(of: value) { return "\(cell) shows \(value), \(fault)" }
+                if let reason = reasonToHide(of: value) {
+                    return "\(cell) shows \(value), \(reason)"
+                }
             }
         }
         for (cell, ids) in byCell.sorted(by: { $0.key < $1.key })
-        where reads(cell.scope) && !spoiled.contains(cell) {
+        where reads(cell.scope) && !byzantineCells.contains(cell) {
             let values = Set(shown[cell] ?? [])
             for id in ids where mustShow(id) && !values.contains(id) {
                 return "\(cell) lost \(id); it shows \(shown[cell] ?? [])"
@@ -328,46 +335,47 @@ public struct Oracle: Sendable {
         return nil
     }
 
-    private func fault(of id: WriteID) -> String? {
+    private func reasonToHide(of id: WriteID) -> String? {
         let write = writes[id]
         if write.isDeletion { return "which is a deletion" }
-        if write.isCut { return "which was refused, or was cut off with its author" }
-        if write.kind == .log || write.mayReturn != nil { return nil }
-        let replacers = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
+        if write.isRejected { return "which was refused, or was cut off with its author" }
+        if write.kind == .log || write.revivalExemption != nil { return nil }
+        let successors = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
         // A machine that resumes from a snapshot may find the value replaced by a write that it
         // does not remember making, and then rewrites the value.
-        if replacers.contains(where: { writes[$0].isForked }) { return nil }
+        if successors.contains(where: { writes[$0].isForked }) { return nil }
         // Only the site that applied a write twice knows that both copies are the same write.
-        if !write.site.isEmpty {
-            let isLocal = replacers.allSatisfy { write.site.contains(writes[$0].disk) }
-            guard isLocal, reconcilesRetries(at: write.site) else { return nil }
+        if !write.retrySite.isEmpty {
+            let isLocal = successors.allSatisfy { write.retrySite.contains(writes[$0].disk) }
+            guard isLocal, reconcilesRetries(at: write.retrySite) else { return nil }
         }
-        let replacer = replacers.first { stands($0) }
-        return replacer.map { "which \($0) had seen and replaced" }
+        let successor = successors.first { isDurable($0) }
+        return successor.map { "which \($0) had seen and replaced" }
     }
 
     /// Whether a write was acknowledged or shown, and no fault can have undone it.
-    private func stands(_ id: WriteID) -> Bool {
+    private func isDurable(_ id: WriteID) -> Bool {
         let write = writes[id]
-        return (write.isAcknowledged || write.wasShown) && write.mayBeLost == nil && !write.isCut
-            && !isConfused(write)
+        return (write.isAcknowledged || write.wasShown) && write.lossExemption == nil
+            && !write.isRejected
+            && !isAmbiguous(write)
     }
 
     /// Whether the causal order of a forked write is unknown, because another server or another
     /// branch wrote the same cell.
-    private func isConfused(_ write: Write) -> Bool {
-        guard let history = write.history, write.kind == .register else { return false }
-        return confused.contains(write.cell)
+    private func isAmbiguous(_ write: Write) -> Bool {
+        guard let branch = write.branch, write.kind == .register else { return false }
+        return ambiguousCells.contains(write.cell)
             || (byCell[write.cell] ?? []).contains {
-                writes[$0].history ?? history != history
+                writes[$0].branch ?? branch != branch
             }
     }
 
     private func mustShow(_ id: WriteID) -> Bool {
-        guard stands(id), !writes[id].isDeletion else { return false }
+        guard isDurable(id), !writes[id].isDeletion else { return false }
         if writes[id].kind == .log { return true }
         return !(byCell[writes[id].cell] ?? []).contains { other in
-            writes[other].replaces.contains(id) && !writes[other].isCut
+            writes[other].replaces.contains(id) && !writes[other].isRejected
         }
     }
 
@@ -380,26 +388,29 @@ public struct Oracle: Sendable {
     private func exemption(of id: WriteID) -> Exemption? {
         let write: Write = writes[id]
         guard write.isAcknowledged else { return nil }
-        if spoiled.contains(write.cell) { return .byzantine }
-        if write.isCut { return revoked.contains(write.disk) ? .revocation : nil }
-        let isDecided: Bool = write.isDeletion ? stands(id) : mustShow(id) || fault(of: id) != nil
+        if byzantineCells.contains(write.cell) { return .byzantine }
+        if write.isRejected { return revoked.contains(write.disk) ? .revocation : nil }
+        let isDecided: Bool =
+            write.isDeletion ? isDurable(id) : mustShow(id) || reasonToHide(of: id) != nil
         if isDecided { return nil }
-        if let reason = write.mayBeLost { return reason }
+        if let reason = write.lossExemption { return reason }
         let successors = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
-        if isConfused(write) || successors.contains(where: { writes[$0].isForked }) { return .fork }
-        guard successors.contains(where: stands) else { return .uncertainSuccessor }
+        if isAmbiguous(write) || successors.contains(where: { writes[$0].isForked }) {
+            return .fork
+        }
+        guard successors.contains(where: isDurable) else { return .uncertainSuccessor }
         // Otherwise `reasonToHide` tolerates a replaced write only if two servers applied it.
-        return write.mayReturn ?? .retry
+        return write.revivalExemption ?? .retry
     }
 
     /// Returns how a feed consumer's view differs from what its server shows, or nil.
-    public func judge(follower: String, _ shown: [Cell: [WriteID]]) -> String? {
-        let told = told[follower] ?? [:]
-        for cell in Set(told.keys).union(shown.keys).sorted() {
-            let now = (shown[cell] ?? []).sorted()
-            if told[cell] ?? [] != now {
+    public func check(consumer: String, _ shown: [Cell: [WriteID]]) -> String? {
+        let view = consumerViews[consumer] ?? [:]
+        for cell in Set(view.keys).union(shown.keys).sorted() {
+            let current = (shown[cell] ?? []).sorted()
+            if view[cell] ?? [] != current {
                 return
-                    "the feed of \(follower) reported \(told[cell] ?? []) of \(cell), which shows \(now)"
+                    "the feed of \(consumer) reported \(view[cell] ?? []) of \(cell), which shows \(current)"
             }
         }
         return nil
@@ -407,13 +418,13 @@ public struct Oracle: Sendable {
 
     /// Returns how two servers differ in the scopes that they share, or nil.
     public static func difference(
-        _ one: [Cell: [WriteID]], _ other: [Cell: [WriteID]], shared: (String) -> Bool
+        _ first: [Cell: [WriteID]], _ second: [Cell: [WriteID]], shared: (String) -> Bool
     ) -> String? {
-        for cell in Set(one.keys).union(other.keys).sorted() where shared(cell.scope) {
+        for cell in Set(first.keys).union(second.keys).sorted() where shared(cell.scope) {
             // The order is ignored, because each server lists a log's entries as it received them.
-            let (mine, theirs) = (Set(one[cell] ?? []), Set(other[cell] ?? []))
+            let (mine, theirs) = (Set(first[cell] ?? []), Set(second[cell] ?? []))
             if mine != theirs {
-                return "\(cell) shows \(one[cell] ?? []) here and \(other[cell] ?? []) there"
+                return "\(cell) shows \(first[cell] ?? []) here and \(second[cell] ?? []) there"
             }
         }
         return nil

@@ -19,7 +19,7 @@ public struct StockLedger: Sendable {
     /// What has happened to a disk.
     public enum Fault: Sendable {
         /// Its server, or the one that replaces it, can tell that records are missing.
-        case evident
+        case detectable
         /// It may lack records undetectably.
         case silent
     }
@@ -42,7 +42,7 @@ public struct StockLedger: Sendable {
     private var dropped: Set<ID> = []
     private var lost: Set<ID> = []
     private var hidden: Set<ID> = []
-    private var blindSales: Set<ID> = []
+    private var uninformedSales: Set<ID> = []
 
     /// The counter starts at zero.
     public init() {}
@@ -72,15 +72,15 @@ public struct StockLedger: Sendable {
         if duplicates.contains(disk) { hidden.formUnion(new) }
         let sales: Set<ID> = new.filter { amount(of: $0) < 0 }
         if hidden.contains(where: { !ids.contains($0) && amount(of: $0) <= 0 && isHeld($0) }) {
-            blindSales.formUnion(sales)
+            uninformedSales.formUnion(sales)
             // The receiver cannot tell that it was given spent rights unless it has every sale.
             if new.contains(where: { requests[$0] == nil }) { hidden.formUnion(written) }
             return nil
         }
         if sales.isEmpty { return nil }
-        let left: Int64 = written.filter { amount(of: $0) > 0 || !isExempt($0) }
+        let remaining: Int64 = written.filter { amount(of: $0) > 0 || !isExempt($0) }
             .reduce(0) { $0 + amount(of: $1) }
-        return left < 0 ? "sold \(-left) that were not there" : nil
+        return remaining < 0 ? "sold \(-remaining) that were not there" : nil
     }
 
     private mutating func replace(_ disk: DiskID, with ids: Set<ID>, after fault: Fault?) {
@@ -95,15 +95,16 @@ public struct StockLedger: Sendable {
 
     /// Returns what is wrong with the value that a converged server shows, or nil.
     public func check(_ value: Int64) -> String? {
-        var least: Int64 = 0
-        var most: Int64 = 0
+        var lowest: Int64 = 0
+        var highest: Int64 = 0
         for (id, request) in requests where request.isApplied != false {
             let isCertain: Bool = request.isApplied == true && !lost.contains(id)
             if isCertain, !written.contains(id) { return "an acknowledged increment is on no disk" }
-            if isCertain || request.amount < 0 { least += request.amount }
-            if isCertain || request.amount > 0 { most += request.amount }
+            if isCertain || request.amount < 0 { lowest += request.amount }
+            if isCertain || request.amount > 0 { highest += request.amount }
         }
-        return (least...most).contains(value) ? nil : "\(value) are left, and not \(least...most)"
+        return (lowest...highest).contains(value)
+            ? nil : "\(value) are left, and not \(lowest...highest)"
     }
 
     /// How many increments were acknowledged.
@@ -114,7 +115,7 @@ public struct StockLedger: Sendable {
 
     private func amount(of id: ID) -> Int64 { requests[id]?.amount ?? 0 }
 
-    private func isExempt(_ id: ID) -> Bool { lost.contains(id) || blindSales.contains(id) }
+    private func isExempt(_ id: ID) -> Bool { lost.contains(id) || uninformedSales.contains(id) }
 
     private func isHeld(_ id: ID) -> Bool { held.values.contains { $0.contains(id) } }
 }

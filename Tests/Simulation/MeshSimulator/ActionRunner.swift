@@ -13,7 +13,7 @@ struct ActionRunner {
     let servers: Servers
     let history: History
     let workload: Workload
-    let visitors: Visitors
+    let oneShotWriters: OneShotWriters
     let meshOperator: MeshOperator
     let trustOperator: TrustOperator
     let processes: ProcessFaults
@@ -22,7 +22,7 @@ struct ActionRunner {
     let adversary: Adversary
 
     func perform(_ action: Scenario.Action) {
-        log.say("\(action)")
+        log.debug("\(action)")
         recordImpairment(by: action)
         history.incidents.record(action)
         switch action {
@@ -31,21 +31,23 @@ struct ActionRunner {
         case .delay(let name, let namespace, let count):
             send(count, to: name) { workload.clients.writeDelayed(to: namespace, at: $0) }
         case .retry(let name, let count): send(count, to: name, workload.clients.retry)
-        case .rush(let name, let count): send(count, to: name, workload.counters.rush)
+        case .rush(let name, let count):
+            send(count, to: name, workload.counters.incrementBusyCounter)
         case .supply(let site, let amount):
             workload.counters.add(Int64(amount), toStockOf: site, at: fleet.centre)
         case .sell(let name, let count):
             send(count, to: name) { workload.counters.add(-1, toStockOf: $0.site, at: $0) }
-        case .visitors(let name, let count): on(name) { visitors.write(count: count, at: $0) }
+        case .visitors(let name, let count): on(name) { oneShotWriters.write(count: count, at: $0) }
 
-        case .wan(let site, isCut: true): network.conditions.cutSites.insert(site)
+        case .wan(let site, isCut: true): network.conditions.partitionedSites.insert(site)
         case .wan(let site, isCut: false): network.reconnect(site: site)
-        case .oneWay(let site, isOutward: true): network.conditions.cutOutward.insert(site)
-        case .oneWay(let site, isOutward: false): network.conditions.cutInward.insert(site)
+        case .oneWay(let site, isOutward: true): network.conditions.outboundBlocked.insert(site)
+        case .oneWay(let site, isOutward: false): network.conditions.inboundBlocked.insert(site)
         case .cable(let name, isOut: true): on(name, network.unplug)
         case .cable(let name, isOut: false): on(name, network.plugIn)
         case .block(let first, let second, let isBlocked):
-            on(first) { one in on(second) { network.setBlocked(isBlocked, between: one, and: $0) } }
+            on(first) { node in on(second) { network.setBlocked(isBlocked, between: node, and: $0) }
+            }
         case .loss(let probability): network.conditions.loss = probability
         case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
 
@@ -78,7 +80,7 @@ struct ActionRunner {
         case .rot(let name, let target): on(name) { disks.corrupt(target, of: $0) }
         case .scrub(let name): on(name, scrub)
 
-        case .lie(let name, let lie): on(name) { adversary.tell(lie, from: $0) }
+        case .lie(let name, let lie): on(name) { adversary.inject(lie, from: $0) }
         case .define, .revoke, .release, .secret, .rotate, .seed, .join, .approve, .encrypt:
             administer(action)
 
@@ -89,8 +91,10 @@ struct ActionRunner {
 
     private func administer(_ action: Scenario.Action) {
         switch action {
-        case .define(let name, let namespace, let way):
-            on(name) { meshOperator.define(namespace, as: Apps.definitions[way], at: $0) }
+        case .define(let name, let namespace, let variant):
+            on(name) {
+                meshOperator.define(namespace, as: ClientModel.definitions[variant], at: $0)
+            }
         case .revoke(let name, let witness):
             on(name) { node in on(witness) { meshOperator.revoke(node, through: $0) } }
         case .release(let name, let other):
@@ -109,7 +113,7 @@ struct ActionRunner {
 
     /// Ends every fault, retires the clones and starts every other server that is down.
     func healEverything() {
-        log.say("healing everything")
+        log.debug("healing everything")
         network.reset()
         for node in fleet.nodes { machines.retireClone(node) }
         for node in fleet.nodes where !node.isClone && !node.isRetired {
@@ -155,7 +159,7 @@ struct ActionRunner {
         switch action {
         case .clock(let name, _), .sleep(let name, _), .lie(let name, _), .copy(let name),
             .rot(let name, _):
-            on(name) { history.oracle.impair($0.index) }
+            on(name) { history.oracle.markImpaired($0.index) }
         default: break
         }
     }

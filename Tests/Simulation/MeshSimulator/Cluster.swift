@@ -12,7 +12,7 @@ struct Cluster {
     let servers: Servers
 
     init(seed: UInt64) {
-        _ = DiskLayer.isRegistered
+        _ = SimulatedVFS.isRegistered
         scheduler = Scheduler(seed: seed)
         log = RunLog(scheduler: scheduler)
         trust = SimulatedTrust(seed: scheduler.draw())

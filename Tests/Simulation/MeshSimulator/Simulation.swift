@@ -15,7 +15,7 @@ package final class Simulation {
         /// The first broken guarantee; nil if there was none.
         package var failure: String?
         /// How often the run has reached each coverage mark.
-        package var marks: [Mark: Int] = [:]
+        package var marks: [CoverageMark: Int] = [:]
         /// The kinds of incident that the centre held at the last audit.
         package var incidents: Set<String> = []
         /// The kinds of forged message that were sent on a link.
@@ -44,12 +44,12 @@ package final class Simulation {
         package var disks: [String: [UInt8]] = [:]
     }
 
-    package var narrates: Bool = false
+    package var isVerbose: Bool = false
 
     private let scenario: Scenario
     private let cluster: Cluster
     private let history: History
-    private let slowPath: SlowPath
+    private let delayer: RequestDelayer
     private let meshOperator: MeshOperator
     private let adversary: Adversary
     private let actions: ActionRunner
@@ -63,34 +63,34 @@ package final class Simulation {
         let (scheduler, log, trust) = (cluster.scheduler, cluster.log, cluster.trust)
         let (fleet, network, servers) = (cluster.fleet, cluster.network, cluster.servers)
         history = History(stock: StockAudit(log: log, fleet: fleet))
-        let apps = Apps(history: history)
+        let model = ClientModel(history: history)
         let acks = AckChecker(log: log, fleet: fleet, history: history)
-        slowPath = SlowPath(scheduler: scheduler, log: log)
+        delayer = RequestDelayer(scheduler: scheduler, log: log)
         let clients = Clients(
             scheduler: scheduler, log: log, fleet: fleet, network: network, servers: servers,
-            history: history, apps: apps, acks: acks, slowPath: slowPath)
+            history: history, model: model, acks: acks, delayer: delayer)
         let counters = CounterClients(
             scheduler: scheduler, log: log, fleet: fleet, servers: servers, history: history,
-            slowPath: slowPath)
+            delayer: delayer)
         let workload = Workload(
             scheduler: scheduler, fleet: fleet, clients: clients, counters: counters,
-            holds: HoldClients(scheduler: scheduler, log: log, fleet: fleet, servers: servers),
+            ttlClients: TTLClients(scheduler: scheduler, log: log, fleet: fleet, servers: servers),
             receipts: ReceiptClients(log: log, servers: servers))
         let consumers = FeedConsumers(
-            seed: seed, log: log, servers: servers, history: history, apps: apps)
+            seed: seed, log: log, servers: servers, history: history, model: model)
         let machines = MachineFaults(
             scheduler: scheduler, log: log, trust: trust, fleet: fleet, network: network,
             servers: servers, history: history)
         meshOperator = MeshOperator(
             scheduler: scheduler, log: log, trust: trust, fleet: fleet, servers: servers,
-            history: history, apps: apps)
+            history: history, model: model)
         adversary = Adversary(
             scheduler: scheduler, log: log, fleet: fleet, network: network, history: history)
         actions = ActionRunner(
             scheduler: scheduler, log: log, fleet: fleet, network: network, servers: servers,
             history: history,
             workload: workload,
-            visitors: Visitors(trust: trust, servers: servers, history: history),
+            oneShotWriters: OneShotWriters(trust: trust, servers: servers, history: history),
             meshOperator: meshOperator,
             trustOperator: TrustOperator(
                 scheduler: scheduler, log: log, trust: trust, fleet: fleet, servers: servers,
@@ -104,7 +104,7 @@ package final class Simulation {
             scheduler: scheduler, log: log, fleet: fleet, servers: servers,
             meshOperator: meshOperator)
         audit = FinalAudit(
-            fleet: fleet, history: history, apps: apps, workload: workload, consumers: consumers)
+            fleet: fleet, history: history, model: model, workload: workload, consumers: consumers)
         servers.observer = { [history, unowned consumers, unowned machines] event, node in
             switch event {
             case .started:
@@ -115,7 +115,7 @@ package final class Simulation {
                 history.stock.read(node)
                 consumers.feedChanged(at: node)
             case .lostSyncedWrites: history.recordLoss(at: node)
-            case .sentHolding(let bytes): acks.record(encodedHolding: bytes, from: node)
+            case .sentAck(let bytes): acks.record(encodedAck: bytes, from: node)
             case .handoffDecided(let decision): machines.finishLeaving(node, with: decision)
             }
         }
@@ -124,7 +124,7 @@ package final class Simulation {
     /// Runs all rounds, or until the first failure.
     package func run() -> Report {
         let (log, fleet) = (cluster.log, cluster.fleet)
-        log.narrates = narrates
+        log.isVerbose = isVerbose
         defer { cluster.tearDown() }
         do {
             try startMesh()
@@ -175,7 +175,7 @@ package final class Simulation {
             scheduler.schedule(after: step.at) { [actions] in actions.perform(step.action) }
         }
         let end: Instant = scheduler.now.advanced(by: scenario.end)
-        slowPath.deadline = end
+        delayer.deadline = end
         scheduler.run(until: end, while: cluster.log.mayContinue)
         actions.healEverything()
         guard let duration = try convergence.wait() else { return }

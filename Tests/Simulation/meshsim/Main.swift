@@ -49,7 +49,7 @@ struct MeshSim: ParsableCommand {
     private struct Job: Sendable {
         let scenario: Scenario
         let seed: UInt64
-        let isTwice: Bool
+        let checksDeterminism: Bool
     }
 
     private static func number(_ text: String) throws -> UInt64 {
@@ -68,7 +68,7 @@ struct MeshSim: ParsableCommand {
         if years.isRequested {
             return try years.run(
                 firstSeed: seed, count: seeds, verbose: verbose,
-                keep: keep.map { folder in { Self.keep($0, in: folder) } })
+                keep: keep.map { folder in { Self.save($0, in: folder) } })
         }
         if let site { return try showSites(site) }
         let jobs = try jobs()
@@ -84,11 +84,11 @@ struct MeshSim: ParsableCommand {
                 reports.withLock { $0.append((jobs[index], report)) }
             }
         }
-        let took = ContinuousClock.now - begin
+        let elapsed = ContinuousClock.now - begin
         let finished = reports.withLock { $0 }
         if trace { Self.printTraces(finished) }
         if trace || verbose { Self.printExemptions(finished) }
-        try conclude(finished, took)
+        try summarise(finished, elapsed)
     }
 
     private static func printTraces(_ reports: [(Job, Simulation.Report)]) {
@@ -113,17 +113,17 @@ struct MeshSim: ParsableCommand {
         guard sizes.count == list.split(separator: ",").count else {
             throw ValidationError("--site takes numbers from 3 to 2000")
         }
-        guard let loss else { return try SiteTable.show(sizes, seed: seed) }
+        guard let loss else { return try SiteScaling.show(sizes, seed: seed) }
         let (seed, hours) = (seed, hours)
         let jobs = sizes.flatMap { size in (0..<UInt64(seeds)).map { (size, seed &+ $0) } }
-        let wrong = Mutex(0 as UInt64)
+        let falseAlarms = Mutex(0 as UInt64)
         DispatchQueue.concurrentPerform(iterations: jobs.count) { index in
             let (size, seed) = jobs[index]
-            let count = SiteTable.endure(size, loss: loss, hours: hours, seed: seed)
-            wrong.withLock { $0 += count }
+            let count = SiteScaling.countFalseAlarms(size, loss: loss, hours: hours, seed: seed)
+            falseAlarms.withLock { $0 += count }
             if count > 0 { print("seed 0x\(String(seed, radix: 16)) of \(size): \(count)") }
         }
-        let count = wrong.withLock { $0 }
+        let count = falseAlarms.withLock { $0 }
         print(
             "\(jobs.count) runs of \(hours) h with \(Int(loss * 100)) % lost: "
                 + "\(count) times a live server was declared unreachable")
@@ -151,13 +151,15 @@ struct MeshSim: ParsableCommand {
             }
             let count = all ? (name == "mix" ? 400 : 5) : seeds
             for index in 0..<UInt64(count) {
-                jobs.append(Job(scenario: scenario, seed: seed &+ index, isTwice: index % 25 == 0))
+                jobs.append(
+                    Job(scenario: scenario, seed: seed &+ index, checksDeterminism: index % 25 == 0)
+                )
             }
         }
         return jobs
     }
 
-    private static func keep(_ disks: [String: [UInt8]], in folder: String) {
+    private static func save(_ disks: [String: [UInt8]], in folder: String) {
         do {
             try FileManager.default.createDirectory(
                 atPath: folder, withIntermediateDirectories: true)
@@ -169,57 +171,57 @@ struct MeshSim: ParsableCommand {
 
     private static func perform(_ job: Job, _ verbose: Bool) -> Simulation.Report {
         let simulation = Simulation(job.scenario, seed: job.seed)
-        simulation.narrates = verbose
+        simulation.isVerbose = verbose
         var report = simulation.run()
-        guard job.isTwice, report.failure == nil else { return report }
-        let again = Simulation(job.scenario, seed: job.seed).run()
-        if again.trace != report.trace {
+        guard job.checksDeterminism, report.failure == nil else { return report }
+        let replay = Simulation(job.scenario, seed: job.seed).run()
+        if replay.trace != report.trace {
             report.failure = "one seed gave two traces"
-        } else if again.diskHash != report.diskHash {
+        } else if replay.diskHash != report.diskHash {
             report.failure = "one seed gave two disk images"
         }
         return report
     }
 
-    private func conclude(_ reports: [(Job, Simulation.Report)], _ took: Duration) throws {
-        var marks: [Mark: Int] = [:]
+    private func summarise(_ reports: [(Job, Simulation.Report)], _ elapsed: Duration) throws {
+        var marks: [CoverageMark: Int] = [:]
         for (_, report) in reports {
             for (mark, count) in report.marks { marks[mark, default: 0] += count }
         }
         let failures = reports.filter { $0.1.failure != nil }.sorted { $0.0.seed < $1.0.seed }
         for (job, report) in failures {
-            if let keep { Self.keep(report.disks, in: keep) }
+            if let keep { Self.save(report.disks, in: keep) }
             print("FAILED \(job.scenario.name): \(report.failure ?? "")")
             print(
                 "  tools/meshsim \(folder)/\(job.scenario.name).scenario"
                     + " --seed 0x\(String(job.seed, radix: 16)) --verbose")
         }
-        let good = reports.map(\.1).filter { $0.failure == nil }
-        let rounds = good.map(\.rounds).sorted()
-        func part(_ share: Double) -> String {
+        let passed = reports.map(\.1).filter { $0.failure == nil }
+        let rounds = passed.map(\.rounds).sorted()
+        func percentile(_ fraction: Double) -> String {
             guard let last = rounds.last else { return "-" }
-            let index = Int(Double(rounds.count) * share)
+            let index = Int(Double(rounds.count) * fraction)
             return String(format: "%.1f", index < rounds.count ? rounds[index] : last)
         }
-        for mark in Mark.allCases {
+        for mark in CoverageMark.allCases {
             let name = mark.rawValue.padding(toLength: 20, withPad: " ", startingAt: 0)
             print("\(name) \(marks[mark] ?? 0)")
         }
-        print("exempt: \(ExemptionSummary(reports: good))")
+        print("exempt: \(ExemptionSummary(reports: passed))")
         let late = reports.filter {
             $0.1.failure == nil && $0.1.rounds > Self.roundsMax($0.1.nodes)
         }
         .sorted { $0.0.seed < $1.0.seed }
         let missing =
-            Mark.allCases.filter { marks[$0] == nil }.map(\.rawValue)
-            + Set(Lie.allCases).subtracting(good.flatMap(\.lies)).map { "lie \($0)" }
+            CoverageMark.allCases.filter { marks[$0] == nil }.map(\.rawValue)
+            + Set(Lie.allCases).subtracting(passed.flatMap(\.lies)).map { "lie \($0)" }
         print(
-            "\(reports.count) runs, \(failures.count) failed; \(good.reduce(0) { $0 + $1.steps }) steps, "
-                + "\(good.reduce(0) { $0 + $1.acknowledged }) acknowledged writes; rounds to heal: median "
-                + "\(part(0.5)), 99 % \(part(0.99)), most \(part(1)); later than 2⌈log₂N⌉+4: \(late.count); "
-                + "\(took.components.seconds) s")
+            "\(reports.count) runs, \(failures.count) failed; \(passed.reduce(0) { $0 + $1.steps }) steps, "
+                + "\(passed.reduce(0) { $0 + $1.acknowledged }) acknowledged writes; rounds to heal: median "
+                + "\(percentile(0.5)), 99 % \(percentile(0.99)), most \(percentile(1)); later than 2⌈log₂N⌉+4: \(late.count); "
+                + "\(elapsed.components.seconds) s")
         if !failures.isEmpty { throw ExitCode.failure }
-        if ExemptionSummary(reports: good).exceeds(percent: exemptMax) {
+        if ExemptionSummary(reports: passed).exceeds(percent: exemptMax) {
             print("FAILED: more than \(exemptMax) % of the bounded increments are exempt")
             throw ExitCode.failure
         }
@@ -232,7 +234,7 @@ struct MeshSim: ParsableCommand {
                 "LATE \(job.scenario.name): \(report.rounds) rounds for \(report.nodes) servers, "
                     + "seed 0x\(String(job.seed, radix: 16))")
         }
-        if late.count * 1000 > good.count {
+        if late.count * 1000 > passed.count {
             print("FAILED: more than one run in a thousand healed late")
             throw ExitCode.failure
         }

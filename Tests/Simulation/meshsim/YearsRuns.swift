@@ -29,7 +29,7 @@ struct YearsRuns: ParsableArguments {
         firstSeed: UInt64, count: Int, verbose: Bool, keep: (([String: [UInt8]]) -> Void)?
     ) throws {
         var options = try validatedOptions()
-        (options.narrates, options.keepsFiles) = (verbose, keep != nil)
+        (options.isVerbose, options.keepsFiles) = (verbose, keep != nil)
         var totals: [YearsSimulation.Count: Int] = [:]
         var failures = 0
         for offset in 0..<UInt64(count) {
@@ -80,7 +80,7 @@ struct YearsRuns: ParsableArguments {
         guard 1...500 ~= orders else { throw ValidationError("--orders must be from 1 to 500") }
         (options.retentionDays, options.ordersPerDay) = (retain, orders)
         options.suspends = suspend
-        (options.omitted, options.narratedDays) = (Set(without), Set(showDay))
+        (options.omitted, options.verboseDays) = (Set(without), Set(showDay))
         return options
     }
 

@@ -16,7 +16,7 @@ package final class DictionaryRecords: RecordStore {
     private let state: Mutex<State>
     private let root: RootDocument
     package let notifier: CommitNotifier = CommitNotifier()
-    package let readers = Readers(count: 1)
+    package let readers = ReaderPool(count: 1)
     private let keyReads = Mutex<Int>(0)
 
     /// How many keys were read outside transactions.
@@ -33,10 +33,10 @@ package final class DictionaryRecords: RecordStore {
         var bytes: [UInt8]
         var merge: MergeKind
         var position: UInt64
-        var gone: (number: UInt64, by: Dot, undo: UndoShare)?
+        var superseded: (number: UInt64, by: Dot, undo: UndoShare)?
     }
 
-    struct KeptCommit {
+    struct CommitRow {
         let header: CommitHeader
         let signature: Signature
         let proof: CommitProof
@@ -46,7 +46,7 @@ package final class DictionaryRecords: RecordStore {
     struct Log {
         var head = LogHead.none
         var end: (header: CommitHeader, signature: Signature)?
-        var commits: [UInt64: KeptCommit] = [:]
+        var commits: [UInt64: CommitRow] = [:]
         var rows: [UInt64: Row] = [:]
         var holes: Set<UInt64> = []
     }
@@ -58,7 +58,7 @@ package final class DictionaryRecords: RecordStore {
         var evidence: [LogName: [(header: CommitHeader, signature: Signature)]] = [:]
         var certificates: [NodeID: [Certificate]] = [:]
         var revocations: [Revocation] = []
-        var answers: [String: StoredAnswer] = [:]
+        var responses: [String: IdempotencyEntry] = [:]
         var marks: [String: [UInt8]] = [:]
         var position: UInt64 = 0
         var lease: UInt64 = 0
@@ -72,8 +72,8 @@ package final class DictionaryRecords: RecordStore {
 
         mutating func advance() { position = end.next(at: wall).column }
 
-        func written(_ life: Life, of node: NodeID) -> UInt64 {
-            logs.filter { $0.key.author == Author(node: node, life: life) }
+        func written(_ generation: WriterGeneration, of node: NodeID) -> UInt64 {
+            logs.filter { $0.key.author == Author(node: node, generation: generation) }
                 .reduce(0) { $0 + $1.value.head.frontier }
         }
     }
@@ -88,20 +88,22 @@ package final class DictionaryRecords: RecordStore {
     /// How often the row of a commit, with its proof, was written.
     package var commitsWritten: Int { state.withLock(\.commitsWritten) }
 
-    package func lease(
+    package func acquireLease(
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         state.withLock { state in
             let decision = start(
-                state.stored.map { left in
+                state.stored.map { previous in
                     StoredStart(
-                        node: left.node, life: left.life, incarnation: left.incarnation,
-                        epoch: left.epoch, position: state.end,
-                        written: state.written(left.life, of: left.node))
+                        node: previous.node, generation: previous.generation,
+                        incarnation: previous.incarnation,
+                        epoch: previous.epoch, position: state.end,
+                        written: state.written(previous.generation, of: previous.node))
                 })
             state.lease += 1
             state.stored = StoredStart(
-                node: decision.node, life: decision.life, incarnation: decision.incarnation,
+                node: decision.node, generation: decision.generation,
+                incarnation: decision.incarnation,
                 epoch: decision.epoch, position: state.end, written: decision.written)
             if state.epochs.last?.name != decision.epoch {
                 state.epochs.append((decision.epoch, state.position))
@@ -113,17 +115,17 @@ package final class DictionaryRecords: RecordStore {
 
     package func perform(
         _ transaction: RecordTransaction, under lease: WriterLease,
-        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+        done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void
     ) {
         if let error = nextError.withLock({ $0.take() }) { return done(.failure(error())) }
-        let result: Result<Committed, StoreError> = state.withLock { state in
+        let result: Result<CommittedTransaction, StoreError> = state.withLock { state in
             guard state.lease == lease.number else { return .failure(.leaseLost) }
             var transaction = transaction
             let before = state.position
             state.wall = transaction.input.wall
             var needs = transaction.begin()
             while true {
-                let facts = DictionarySnapshot(state, root).facts(needs)
+                let facts = DictionarySnapshot(state, root).fetch(needs)
                 switch transaction.resume(facts) {
                 case .more(let changes, let more):
                     for change in changes { state.apply(change, in: root.meshID) }
@@ -131,10 +133,10 @@ package final class DictionaryRecords: RecordStore {
                 case .done(let changes, let conclusion):
                     for change in changes { state.apply(change, in: root.meshID) }
                     return .success(
-                        Committed(
-                            conclusion: conclusion, feed: state.end,
+                        CommittedTransaction(
+                            outcome: conclusion, feed: state.end,
                             hasChanged: state.position != before || conclusion.epoch != nil,
-                            damage: []))
+                            corruptItems: []))
                 }
             }
         }
@@ -148,11 +150,11 @@ package final class DictionaryRecords: RecordStore {
         return try body(snapshot)
     }
 
-    package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+    package func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         try body(DictionarySnapshot(state.withLock { $0 }, root))
     }
 
-    package func keep(_ certificate: Certificate) throws {
+    package func save(_ certificate: Certificate) throws {
         state.withLock { state in
             var list = state.certificates[certificate.node] ?? []
             if !list.contains(certificate) { list.append(certificate) }
@@ -172,28 +174,28 @@ extension DictionaryRecords.State {
         evidence[log] = nil
     }
 
-    private mutating func keepLoser(_ name: Digest, of node: NodeID, _ message: CommitsMessage?) {
-        let kept = losers[name]
-        if kept != nil, message == nil { return }
-        let united = message.map { kept?.message?.uniting($0) ?? $0 }
-        losers[name] = (UInt64(losers.count) + 1, node, united)
+    private mutating func saveLoser(_ hash: Digest, of node: NodeID, _ message: CommitsMessage?) {
+        let existing = losers[hash]
+        if existing != nil, message == nil { return }
+        let merged = message.map { existing?.message?.merging($0) ?? $0 }
+        losers[hash] = (UInt64(losers.count) + 1, node, merged)
     }
 
-    fileprivate mutating func apply(_ change: Change, in mesh: MeshID) {
+    fileprivate mutating func apply(_ change: StoreChange, in mesh: MeshID) {
         switch change {
         case .insert(let new):
             advance()
             guard let record = try? Record(decoding: new.bytes) else { return }
             logs[new.log, default: .init()].rows[new.sequence] = .init(
                 id: new.id, record: record, bytes: new.bytes, merge: new.merge, position: position,
-                gone: new.superseded.map { (position, $0.by, $0.undo) })
+                superseded: new.superseded.map { (position, $0.by, $0.undo) })
         case .supersede(let log, let sequence, let by, let undo),
-            .rekey(let log, let sequence, let by, let undo):
+            .setSuccessor(let log, let sequence, let by, let undo):
             advance()
-            logs[log]?.rows[sequence]?.gone = (position, by, undo)
+            logs[log]?.rows[sequence]?.superseded = (position, by, undo)
         case .revive(let log, let sequence):
             advance()
-            logs[log]?.rows[sequence]?.gone = nil
+            logs[log]?.rows[sequence]?.superseded = nil
             logs[log]?.rows[sequence]?.position = position
         case .remove(let log, let sequence): remove(log, sequence)
         case .removePast(let log, let first):
@@ -215,49 +217,51 @@ extension DictionaryRecords.State {
         case .removeLog(let log): removeLog(log)
         case .forgetLoser(let name): losers[name] = nil
         case .forgetNotices(let last): notices = notices.filter { $0.value > last.column }
-        case .mark(let name, let value): marks[name] = value
+        case .metadata(let name, let value): marks[name] = value
         case .notice(let name):
             advance()
             notices[name] = position
-        case .mend, .discard, .doubt: break
+        case .repair, .discard, .unproven: break
         case .hole(let log, let sequence): logs[log]?.holes.insert(sequence)
         case .filled(let log, let range):
             var content = logs[log, default: .init()]
             content.holes = content.holes.filter { !range.contains($0) }
             logs[log] = content
-        case .evidence(let log, let headers): keepEvidence(headers, of: log, in: mesh)
+        case .evidence(let log, let headers): saveEvidence(headers, of: log, in: mesh)
         case .forgetEvidence(let log): evidence[log] = nil
-        case .loser(let name, let node, let message): keepLoser(name, of: node, message)
+        case .loser(let name, let node, let message): saveLoser(name, of: node, message)
         case .revocation(let revocation):
             if !revocations.contains(revocation) { revocations.append(revocation) }
-        case .answer(let name, let answer): answers[name] = answer
-        case .life(let life):
+        case .idempotencyEntry(let name, let response): responses[name] = response
+        case .generation(let generation):
             guard let old = stored else { return }
             stored = StoredStart(
-                node: old.node, life: life, incarnation: old.incarnation, epoch: old.epoch,
+                node: old.node, generation: generation, incarnation: old.incarnation,
+                epoch: old.epoch,
                 position: end, written: old.written)
         case .epoch(let name):
             guard let old = stored else { return }
             epochs = [(name, position)]
             stored = StoredStart(
-                node: old.node, life: old.life, incarnation: old.incarnation, epoch: name,
+                node: old.node, generation: old.generation, incarnation: old.incarnation,
+                epoch: name,
                 position: end, written: old.written)
         }
     }
 
-    private mutating func keepEvidence(_ headers: [SignedHeader], of log: LogName, in mesh: MeshID)
+    private mutating func saveEvidence(_ headers: [SignedHeader], of log: LogName, in mesh: MeshID)
     {
         let known = evidence[log] ?? []
         let all =
             known
-            + headers.filter { one in !known.contains { $0.header == one.header } }
+            + headers.filter { signed in !known.contains { $0.header == signed.header } }
             .map { ($0.header, $0.signature) }
-        let kept = RecordTransaction.evidence(all.map(\.header), in: mesh)
-        evidence[log] = all.filter { kept.contains($0.header) }
+        let retained = RecordTransaction.evidence(all.map(\.header), in: mesh)
+        evidence[log] = all.filter { retained.contains($0.header) }
     }
 
     private mutating func remove(_ log: LogName, _ sequence: UInt64) {
-        guard let row = logs[log]?.rows.removeValue(forKey: sequence), row.gone == nil else {
+        guard let row = logs[log]?.rows.removeValue(forKey: sequence), row.superseded == nil else {
             return
         }
         advance()

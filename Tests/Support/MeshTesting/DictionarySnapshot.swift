@@ -11,7 +11,7 @@ internal import MeshTrust
 final class DictionarySnapshot: RecordSnapshot {
     let state: DictionaryRecords.State
     private let root: RootDocument
-    let damage: Set<Damage> = []
+    let corruptItems: Set<CorruptItem> = []
     var mesh: MeshID { root.meshID }
     let inventories = InventoryCache()
     private(set) var keyReads: Int = 0
@@ -21,7 +21,7 @@ final class DictionarySnapshot: RecordSnapshot {
         self.root = root
     }
 
-    func held(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
+    func storedVersion(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
         -> HeldVersion
     {
         HeldVersion(
@@ -38,17 +38,17 @@ final class DictionarySnapshot: RecordSnapshot {
         }
     }
 
-    func facts(_ needs: Needs) -> Facts {
-        var facts = Facts()
+    func fetch(_ needs: ReadSet) -> ReadResults {
+        var facts = ReadResults()
         for revocation in state.revocations { facts.revoked.add(revocation) }
-        for node in retired() { facts.revoked.retire(node) }
+        for node in retiredNodes() { facts.revoked.retire(node) }
         for name in needs.keys {
             facts.keys[name] = versions(of: name).map(\.held)
             for version in facts.keys[name] ?? [] {
                 for node in [version.dot.author.node]
                     + version.record.context.dots.map(\.author.node)
                 {
-                    let family = FamilyName(scope: name.scope, node: node)
+                    let family = LogFamilyID(scope: name.scope, node: node)
                     facts.families[family] = self.family(family)
                 }
             }
@@ -61,20 +61,20 @@ final class DictionarySnapshot: RecordSnapshot {
                 ranges.contains { $0.overlaps(end) }
             }
             let ranges = ranges + (facts.commits[log] ?? []).map(\.header.range) + end
-            facts.records[log] = rows { $0 == log && ranges.holds($1) && $2.bytes.count > 0 }
-                .map { (held($0.log, $0.sequence, $0.row), $0.row.gone == nil) }
+            facts.records[log] = rows { $0 == log && ranges.anyContains($1) && $2.bytes.count > 0 }
+                .map { (storedVersion($0.log, $0.sequence, $0.row), $0.row.superseded == nil) }
         }
         for log in needs.lastCommits {
             let first = state.logs[log]?.commits.keys.max() ?? 0
             facts.lastCommits[log] = commits(log, [first...max(first, 1)]).last
             facts.ends[log] = state.logs[log]?.end
         }
-        for (log, places) in needs.gaps {
+        for (log, sequences) in needs.gaps {
             let headers = (state.logs[log]?.commits ?? [:]).values.map(\.header)
-            facts.gaps[log] = places.map { place in
+            facts.gaps[log] = sequences.map { sequence in
                 CommitGap(
-                    before: headers.filter { $0.first < place }.max { $0.first < $1.first },
-                    after: headers.filter { $0.first > place }.min { $0.first < $1.first })
+                    before: headers.filter { $0.first < sequence }.max { $0.first < $1.first },
+                    after: headers.filter { $0.first > sequence }.min { $0.first < $1.first })
             }
         }
         for node in needs.certificates { facts.certificates[node] = state.certificates[node] }
@@ -84,69 +84,76 @@ final class DictionarySnapshot: RecordSnapshot {
             }
         }
         facts.emptyLogs = needs.emptyLogs.filter { state.logs[$0]?.rows.isEmpty ?? true }
-        addKept(needs, &facts)
+        addSuperseded(needs, &facts)
         for name in needs.losers {
             facts.losers[name] = state.losers[name].map { $0.message?.presentOffsets ?? [] }
         }
         facts.unproven = rows { log, sequence, row in
-            row.gone == nil && row.merge != .counter
+            row.superseded == nil && row.merge != .counter
                 && state.logs[log]?.holes.contains(sequence) == true
         }.prefix(needs.unproven).map {
-            KeptVersion(scope: $0.log.scope, held: held($0.log, $0.sequence, $0.row))
+            ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
         }
-        for name in needs.marks { facts.marks[name] = mark(name) }
-        for name in needs.idempotency { facts.idempotency[name] = state.answers[name] }
+        for name in needs.metadata { facts.metadata[name] = metadata(name) }
+        for name in needs.idempotency { facts.idempotency[name] = state.responses[name] }
         try? addInventories(needs, &facts)
         return facts
     }
 
-    private func addKept(_ needs: Needs, _ facts: inout Facts) {
-        let kept = rows { $2.gone != nil }
+    private func addSuperseded(_ needs: ReadSet, _ facts: inout ReadResults) {
+        let retained = rows { $2.superseded != nil }
         for (log, range) in needs.undo {
-            facts.undo[log] = kept.filter { one in
-                guard let by = one.row.gone?.by else { return false }
-                return one.log.scope == log.scope && by.author == log.author
+            facts.undo[log] = retained.filter { entry in
+                guard let by = entry.row.superseded?.by else { return false }
+                return entry.log.scope == log.scope && by.author == log.author
                     && range.contains(by.sequence)
-            }.map { KeptVersion(scope: $0.log.scope, held: held($0.log, $0.sequence, $0.row)) }
+            }.map {
+                ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
+            }
         }
-        for name in needs.kept {
-            facts.kept[name] = kept.filter {
+        for name in needs.superseded {
+            facts.superseded[name] = retained.filter {
                 $0.log.scope == name.scope && $0.log.author.node == name.node
-            }.map { KeptVersion(scope: $0.log.scope, held: held($0.log, $0.sequence, $0.row)) }
+            }.map {
+                ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
+            }
         }
-        for one in kept {
-            guard let gone = one.row.gone else { continue }
-            facts.undoUsage[gone.undo.undo, default: UndoUsage()].rows += 1
-            facts.undoUsage[gone.undo.undo, default: UndoUsage()].bytes += one.row.bytes.count
+        for entry in retained {
+            guard let superseded = entry.row.superseded else { continue }
+            facts.undoUsage[superseded.undo.undo, default: UndoUsage()].rows += 1
+            facts.undoUsage[superseded.undo.undo, default: UndoUsage()].bytes +=
+                entry.row.bytes.count
             guard needs.undoShares else { continue }
-            facts.undoShares[gone.undo, default: UndoUsage()].rows += 1
-            facts.undoShares[gone.undo, default: UndoUsage()].bytes += one.row.bytes.count
+            facts.undoShares[superseded.undo, default: UndoUsage()].rows += 1
+            facts.undoShares[superseded.undo, default: UndoUsage()].bytes += entry.row.bytes.count
         }
-        let byAge = kept.sorted { ($0.row.gone?.number ?? 0) < ($1.row.gone?.number ?? 0) }
+        let byAge = retained.sorted {
+            ($0.row.superseded?.number ?? 0) < ($1.row.superseded?.number ?? 0)
+        }
         for (share, count) in needs.oldest {
-            facts.oldest += byAge.filter { $0.row.gone?.undo == share }.prefix(count).map {
-                KeptPlace(
+            facts.oldest += byAge.filter { $0.row.superseded?.undo == share }.prefix(count).map {
+                SupersededRow(
                     log: $0.log, sequence: $0.sequence, id: $0.row.id, share: share,
                     byteCount: $0.row.bytes.count, stamp: $0.row.record.stamp)
             }
         }
     }
 
-    func family(_ name: FamilyName) -> Family {
-        var heads: [Life: LogHead] = [:]
+    func family(_ name: LogFamilyID) -> LogFamily {
+        var heads: [WriterGeneration: LogHead] = [:]
         for (log, content) in state.logs
         where log.scope == name.scope && log.author.node == name.node && content.end != nil {
             var head = content.head
             head.inherits = content.commits[1]?.header.inherits ?? []
             head.firstHole = content.holes.min()
-            heads[log.author.life] = head
+            heads[log.author.generation] = head
         }
-        for (log, shown) in state.evidence
-        where log.scope == name.scope && log.author.node == name.node && !shown.isEmpty {
-            heads[log.author.life, default: .none].shown = LogHead.Shown(
-                shown.map(\.header), in: root.meshID)
+        for (log, headers) in state.evidence
+        where log.scope == name.scope && log.author.node == name.node && !headers.isEmpty {
+            heads[log.author.generation, default: .none].evidence = LogHead.Evidence(
+                headers.map(\.header), in: root.meshID)
         }
-        return Family(heads)
+        return LogFamily(heads)
     }
 
     private func commits(_ log: LogName, _ ranges: [ClosedRange<UInt64>]) -> [HeldCommit] {
@@ -156,7 +163,7 @@ final class DictionarySnapshot: RecordSnapshot {
                 var rows: [UInt64: HeldCommit.Row] = [:]
                 for (sequence, row) in state.logs[log]?.rows ?? [:]
                 where commit.header.range.contains(sequence) {
-                    rows[sequence] = .init(id: row.id, isLive: row.gone == nil)
+                    rows[sequence] = .init(id: row.id, isLive: row.superseded == nil)
                 }
                 return HeldCommit(
                     header: commit.header, signature: commit.signature, proof: commit.proof,
@@ -166,13 +173,16 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func versions(of key: KeyName) -> [(held: HeldVersion, position: FeedPosition)] {
         keyReads += 1
-        return rows { $0.scope == key.scope && $2.gone == nil && $2.record.key == key.key }
-            .map { (held($0.log, $0.sequence, $0.row), FeedPosition(column: $0.row.position)) }
+        return rows { $0.scope == key.scope && $2.superseded == nil && $2.record.key == key.key }
+            .map {
+                (storedVersion($0.log, $0.sequence, $0.row), FeedPosition(column: $0.row.position))
+            }
     }
 
     func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) -> [[UInt8]] {
         let all = Set(
-            rows { log, _, row in log.scope == scope && row.gone == nil }.map(\.row.record.key))
+            rows { log, _, row in log.scope == scope && row.superseded == nil }.map(
+                \.row.record.key))
         return Array(
             all.sorted().map(\.utf8).filter { key in
                 start.lexicographicallyPrecedes(key) || (including && key == start)
@@ -184,19 +194,20 @@ final class DictionarySnapshot: RecordSnapshot {
             .filter { $0.lexicographicallyPrecedes(end) }.suffix(limit).reversed()
     }
 
-    func contested(
+    func keysWithSiblings(
         in scope: Scope, after start: [UInt8], limit: Int
     ) -> (keys: [[UInt8]], next: [UInt8]?) {
         let seen = keys(in: scope, from: start, including: false, limit: limit + 1)
-        let whole = seen.prefix(limit)
-        let several = whole.filter { bytes in
-            rows { $0.scope == scope && $2.gone == nil && $2.record.key.utf8 == bytes }.count > 1
+        let page = seen.prefix(limit)
+        let conflicted = page.filter { bytes in
+            rows { $0.scope == scope && $2.superseded == nil && $2.record.key.utf8 == bytes }.count
+                > 1
         }
-        return (several, seen.count > limit ? whole.last : nil)
+        return (conflicted, seen.count > limit ? page.last : nil)
     }
 
     func heads(in scope: Scope, limit: Int) -> [(log: LogName, head: LogHead)] {
-        let counted = Set(trie(of: scope).states.map(\.author).filter { !$0.life.isSeal })
+        let counted = Set(trie(of: scope).states.map(\.author).filter { !$0.generation.isSummary })
         let logs = state.logs.filter { $0.key.scope == scope && counted.contains($0.key.author) }
         func last(_ log: DictionaryRecords.Log) -> UInt64 {
             log.rows.values.map(\.position).max() ?? 0
@@ -204,33 +215,34 @@ final class DictionarySnapshot: RecordSnapshot {
         return logs.sorted { last($0.value) > last($1.value) }.prefix(limit).map { log, held in
             (
                 log,
-                family(FamilyName(scope: scope, node: log.author.node)).heads[log.author.life]
+                family(LogFamilyID(scope: scope, node: log.author.node)).heads[
+                    log.author.generation]
                     ?? held.head
             )
         }
     }
 
-    func firstTold(
+    func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) -> (position: FeedPosition?, count: Int) {
-        let live = rows { $0 == log && $1 > sequence && $2.gone == nil }.prefix(limit)
+        let live = rows { $0 == log && $1 > sequence && $2.superseded == nil }.prefix(limit)
         return (live.map(\.row.position).min().map { FeedPosition(column: $0) }, live.count)
     }
 
     func feed(after position: FeedPosition, limit: Int) -> [FeedEntry] {
-        let came = rows { $2.gone == nil && $2.position > position.column }.map {
-            FeedEntry.came(
-                $0.log.scope, held($0.log, $0.sequence, $0.row),
+        let inserted = rows { $2.superseded == nil && $2.position > position.column }.map {
+            FeedEntry.added(
+                $0.log.scope, storedVersion($0.log, $0.sequence, $0.row),
                 at: FeedPosition(column: $0.row.position))
         }
-        let went = state.notices.filter { $0.value > position.column }.map {
-            FeedEntry.went($0.key, at: FeedPosition(column: $0.value))
+        let removed = state.notices.filter { $0.value > position.column }.map {
+            FeedEntry.removed($0.key, at: FeedPosition(column: $0.value))
         }
         var (page, bytes): ([FeedEntry], Int) = ([], 0)
-        for entry in (came + went).sorted(by: { $0.position < $1.position }).prefix(limit)
+        for entry in (inserted + removed).sorted(by: { $0.position < $1.position }).prefix(limit)
         where bytes < StoreLimits.pageBytes {
             page.append(entry)
-            if case .came(_, let held, _) = entry { bytes += held.record.body.count }
+            if case .added(_, let held, _) = entry { bytes += held.record.body.count }
         }
         return page
     }
@@ -242,14 +254,14 @@ final class DictionarySnapshot: RecordSnapshot {
         let isBound =
             [0, end].contains(position.column)
             || state.epochs.contains { $0.start == position.column }
-        return isBound || isTrace(position.column) ? position : nil
+        return isBound || hasEntry(position.column) ? position : nil
     }
 
     /// Whether any record or removal notice has this feed position.
-    private func isTrace(_ number: UInt64) -> Bool {
+    private func hasEntry(_ number: UInt64) -> Bool {
         state.notices.values.contains(number)
             || state.logs.values.contains { log in
-                log.rows.values.contains { $0.position == number || $0.gone?.0 == number }
+                log.rows.values.contains { $0.position == number || $0.superseded?.0 == number }
             }
     }
 
@@ -270,14 +282,14 @@ final class DictionarySnapshot: RecordSnapshot {
                 HeldVersion(
                     dot: Dot(author: log.author, sequence: $0.sequence), id: $0.row.id,
                     record: $0.row.record, merge: $0.row.merge),
-                bytes: $0.row.bytes, isLive: $0.row.gone == nil,
-                position: FeedPosition(column: $0.row.gone?.number ?? $0.row.position))
+                bytes: $0.row.bytes, isLive: $0.row.superseded == nil,
+                position: FeedPosition(column: $0.row.superseded?.number ?? $0.row.position))
         }
     }
 
-    func mark(_ name: String) -> [UInt8]? { state.marks[name] }
+    func metadata(_ name: String) -> [UInt8]? { state.marks[name] }
 
-    func lastNotice(through position: FeedPosition, limit: Int) -> FeedPosition? {
+    func lastRemoval(through position: FeedPosition, limit: Int) -> FeedPosition? {
         state.notices.values.filter { $0 <= position.column }.sorted().prefix(limit).last
             .map(FeedPosition.init(column:))
     }
@@ -290,19 +302,19 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func commits(
-        afterScrub place: ScrubCursor, limit: Int
+        afterScrub cursor: ScrubCursor, limit: Int
     ) -> (commits: [HeldCommit], next: ScrubCursor?) { ([], nil) }
 
     func knownCounts() -> [Scope: UInt64] {
         Dictionary(grouping: state.logs.values.compactMap(\.end?.header), by: \.scope).mapValues {
             ComparedLogs.knownCount(
                 ends: $0.map { Dot(author: $0.author, sequence: $0.last) },
-                seals: $0.filter(\.author.life.isSeal))
+                summaries: $0.filter(\.author.generation.isSummary))
         }
     }
 
     func liveCount(in scope: Scope) -> Int {
-        rows { log, _, row in log.scope == scope && row.gone == nil }.count
+        rows { log, _, row in log.scope == scope && row.superseded == nil }.count
     }
 
     func holeCount(in scope: Scope?) -> Int {
@@ -329,16 +341,16 @@ final class DictionarySnapshot: RecordSnapshot {
             .sorted { $0.number < $1.number }.prefix(limit).map { ($0.number, $0.message) }
     }
     func certificates() -> [Certificate] { state.certificates.values.flatMap(\.self) }
-    func revocations() -> [Revocation] { state.revocations.filter(\.stands) }
+    func revocations() -> [Revocation] { state.revocations.filter(\.isTrusted) }
 
     func retiredCertificates() -> [Certificate] {
         state.certificates.values.flatMap(\.self).filter {
-            root.isWhole && Certificate.isRetired($0.encoded, root: root)
+            root.hasAllowlist && Certificate.isRetired($0.encoded, root: root)
         }
     }
 
-    func retired() -> [NodeID] {
-        guard root.isWhole else { return [] }
+    func retiredNodes() -> [NodeID] {
+        guard root.hasAllowlist else { return [] }
         return state.certificates.filter { _, list in
             list.allSatisfy { Certificate.isRetired($0.encoded, root: root) }
         }.map(\.key)
@@ -353,7 +365,7 @@ final class DictionarySnapshot: RecordSnapshot {
 
     private func live(_ log: LogName) -> [UInt64: Digest] {
         (state.logs[log] ?? .init()).rows.filter {
-            $0.value.gone == nil && state.logs[log]?.holes.contains($0.key) != true
+            $0.value.superseded == nil && state.logs[log]?.holes.contains($0.key) != true
         }.mapValues(\.id)
     }
 
@@ -381,8 +393,9 @@ final class DictionarySnapshot: RecordSnapshot {
                     author: log.author, frontier: content.head.frontier,
                     root: hash(live(log), level: height, index: 0))
             })
-        for (log, content) in state.logs where log.scope == scope && log.author.life.isSeal {
-            if let header = content.end?.header { logs.set(seal: header) }
+        for (log, content) in state.logs where log.scope == scope && log.author.generation.isSummary
+        {
+            if let header = content.end?.header { logs.set(summary: header) }
         }
         return logs.trie
     }
@@ -405,5 +418,5 @@ final class DictionarySnapshot: RecordSnapshot {
 }
 
 extension [ClosedRange<UInt64>] {
-    fileprivate func holds(_ value: UInt64) -> Bool { contains { $0.contains(value) } }
+    fileprivate func anyContains(_ value: UInt64) -> Bool { contains { $0.contains(value) } }
 }

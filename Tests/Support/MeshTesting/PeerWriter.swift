@@ -16,9 +16,9 @@ package struct PeerWriter {
         "menu": .menu, "orders": .orders, "prices": .prices,
     ]
 
-    package init(_ identity: DataDirectory.Identity, life: UInt64 = 1 << 32) {
+    package init(_ identity: DataDirectory.Identity, generation: UInt64 = 1 << 32) {
         self.identity = identity
-        author = Author(node: identity.certificate.node, life: Life(life))
+        author = Author(node: identity.certificate.node, generation: WriterGeneration(generation))
     }
 
     package func dot(_ sequence: UInt64) -> Dot { Dot(author: author, sequence: sequence) }
@@ -79,7 +79,7 @@ package struct PeerWriter {
 
 extension Store {
     /// Encodes, decodes and ingests a message, as if it had arrived over a link.
-    package func take(_ message: CommitsMessage) async throws -> IngestOutcome {
+    package func receive(_ message: CommitsMessage) async throws -> IngestOutcome {
         let decoded = try CommitsMessage(decoding: message.encoded)
         guard let outcome = try await writer.ingest([decoded]).first else {
             throw StoreError.closed
@@ -102,8 +102,8 @@ extension Store {
 
     /// Scrubs everything once.
     package func scrubAll() throws {
-        var place = ScrubCursor.beginning
-        repeat { place = try reader.scrubber.step(after: place).next } while place != .beginning
-        writer.settle()
+        var cursor = ScrubCursor.beginning
+        repeat { cursor = try reader.scrubber.step(after: cursor).next } while cursor != .beginning
+        writer.waitUntilIdle()
     }
 }

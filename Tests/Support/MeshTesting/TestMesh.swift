@@ -40,13 +40,13 @@ package final class TestMesh {
 
     /// The next version of the root document, with the same root keys and any given replacements.
     package func rotated(
-        enrol: [SigningKey]? = nil, revoke: [SigningKey]? = nil, honours: [Digest] = [],
+        enrol: [SigningKey]? = nil, revoke: [SigningKey]? = nil, allowlist: [Digest] = [],
         signers: [SigningKey]? = nil
     ) throws -> RootDocument {
         try root.next(
             created: 1_800_000_000_000, threshold: 2, roots: roots.map(\.publicKey.id),
             enrol: (enrol ?? [self.enrol]).map(\.publicKey.id),
-            revoke: (revoke ?? [self.revoke]).map(\.publicKey.id), honours: Honours(honours),
+            revoke: (revoke ?? [self.revoke]).map(\.publicKey.id), allowlist: Allowlist(allowlist),
             signers: signers ?? roots)
     }
 
@@ -101,16 +101,16 @@ package final class TestMesh {
     }
 
     /// The key with which test stores encrypt their records.
-    package static var seal: StorageSeal { StorageSeal(bytes(5, 5)) }
+    package static var encryption: StorageCipher { StorageCipher(bytes(5, 5)) }
 
     /// A store on disk; the same name opens the same files again.
     package func store(
-        _ identity: DataDirectory.Identity, machine: (any MachineMemory)? = nil,
-        memory: StoredStart? = nil, seal: StorageSeal? = nil,
+        _ identity: DataDirectory.Identity, machine: (any StartMarkStore)? = nil,
+        memory: StoredStart? = nil, encryption: StorageCipher? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 1_700_000_000_000 }
     ) throws -> Store {
         try Store(
-            path: path(identity), identity: identity, lock: nil, seal: seal,
+            path: path(identity), identity: identity, lock: nil, cipher: encryption,
             wallMilliseconds: clock, machine: machine, memory: memory)
     }
 
@@ -121,7 +121,7 @@ package final class TestMesh {
     ) throws -> RecoveringStore {
         let clock: @Sendable () -> UInt64 = { 1_800_000_000_000 }
         return try RecoveringStore.open(
-            path: path ?? self.path(identity), identity: identity, seal: nil,
+            path: path ?? self.path(identity), identity: identity, cipher: nil,
             host: SQLiteHost(wallMilliseconds: clock), notify: notify
         ) {
             try Store(
@@ -130,8 +130,8 @@ package final class TestMesh {
     }
 
     /// Corrupts rows with SQL but keeps page checksums valid, as faulty memory would.
-    package func rot(_ identity: DataDirectory.Identity, _ sql: String) throws {
-        try PageLayer.withChecksums(path(identity)) { try execute(sql, in: identity) }
+    package func corrupt(_ identity: DataDirectory.Identity, _ sql: String) throws {
+        try ChecksumVFS.withChecksums(path(identity)) { try execute(sql, in: identity) }
     }
 
     /// Runs SQL as the sqlite3 shell would.
@@ -199,9 +199,9 @@ extension Store {
     }
 
     /// The messages that replicate a whole scope to an empty store.
-    package func everything(of scope: Scope) throws -> [CommitsMessage] {
+    package func allCommits(of scope: Scope) throws -> [CommitsMessage] {
         var messages: [CommitsMessage] = []
-        for log in try reader.consult({ try $0.logs(of: scope) }).sorted(by: {
+        for log in try reader.readDigests({ try $0.logs(of: scope) }).sorted(by: {
             $0.author < $1.author
         }) {
             var rest: StreamRequest? = .tail(scope, log.author, after: 0)
@@ -215,7 +215,7 @@ extension Store {
     }
 
     package func root(of scope: Scope) throws -> Digest {
-        try reader.consult { try $0.trie(of: scope).root }
+        try reader.readDigests { try $0.trie(of: scope).root }
     }
 
     /// Runs anti-entropy with another store until both agree.
@@ -239,20 +239,20 @@ extension Store {
             let mayShare: @Sendable (Scope) -> Bool = {
                 own.allows(.read, $0) && peer.allows(.read, $0)
             }
-            var asking = SyncSession(role: .initiator, salt: salt, mayShare: mayShare)
-            var answering = SyncSession(role: .responder, salt: salt, mayShare: mayShare)
-            var turn = try reader.consult { try asking.begin($0) }
+            var initiator = SyncSession(role: .initiator, salt: salt, mayShare: mayShare)
+            var responder = SyncSession(role: .responder, salt: salt, mayShare: mayShare)
+            var turn = try reader.readDigests { try initiator.begin($0) }
             var streams: (mine: [StreamRequest], theirs: [StreamRequest]) = ([], [])
             while true {
                 bytes += turn.encoded.count
-                let question = try SyncTurn(decoding: turn.encoded)
-                let answer = try other.reader.consult { try answering.answer(question, $0) }
-                streams.theirs += answer.streams
-                bytes += answer.reply.encoded.count
-                let reply = try SyncTurn(decoding: answer.reply.encoded)
-                let outcome = try reader.consult { try asking.answer(reply, $0) }
+                let request = try SyncTurn(decoding: turn.encoded)
+                let response = try other.reader.readDigests { try responder.receive(request, $0) }
+                streams.theirs += response.streams
+                bytes += response.reply.encoded.count
+                let reply = try SyncTurn(decoding: response.reply.encoded)
+                let outcome = try reader.readDigests { try initiator.receive(reply, $0) }
                 streams.mine += outcome.streams
-                if outcome.isInStep { return (round, bytes) }
+                if outcome.isInSync { return (round, bytes) }
                 if outcome.reply.parts.isEmpty { break }
                 turn = outcome.reply
             }

@@ -20,7 +20,7 @@ struct Driver: Sendable {
         let timeout: Int = try opening.required("timeout_ms")
         let site: SiteClient = try SiteClient(
             try opening.required("servers"), token: opening.optional("token"),
-            patience: .milliseconds(patience))
+            timeout: .milliseconds(patience))
         let driver: Driver = Driver(site: site, timeout: .milliseconds(timeout))
         try emit(["ok": NSNull()])
         while let line = readLine() {

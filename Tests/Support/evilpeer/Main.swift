@@ -19,7 +19,7 @@ import Synchronization
 /// listed kinds of `Fault`. It finally prints its counts, so that a test can check that it ran.
 @main
 struct EvilPeer {
-    enum Lie: String, CaseIterable {
+    enum Fault: String, CaseIterable {
         /// Sends random bytes, which may close the link.
         case garbage
         /// Reports every member as suspect and unreachable, in the name of every member.
@@ -35,57 +35,57 @@ struct EvilPeer {
     }
 
     static func main() async throws {
-        let words = Array(CommandLine.arguments.dropFirst())
-        guard words.count >= 4, let address = Address("127.0.0.1:\(words[1])"),
-            let seconds = Double(words[2])
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        guard arguments.count >= 4, let address = Address("127.0.0.1:\(arguments[1])"),
+            let seconds = Double(arguments[2])
         else {
             print("usage: evilpeer DATA PORT SECONDS LIE…")
             exit(64)
         }
         try Sodium.start()
-        let identity = try DataDirectory(words[0]).identity()
-        let evil = Evil(identity, words.dropFirst(3).compactMap(Lie.init))
+        let identity = try DataDirectory(arguments[0]).identity()
+        let sender = FaultSender(identity, arguments.dropFirst(3).compactMap(Fault.init))
         let end = Date().addingTimeInterval(seconds)
         let link = LinkPort(
             group: MultiThreadedEventLoopGroup.singleton,
             identity: LinkIdentity(
                 certificate: identity.certificate, key: identity.linkKey, root: identity.root,
                 secrets: identity.secrets, version: "666"),
-            callbacks: evil.callbacks)
+            callbacks: sender.callbacks)
         while Date() < end {
-            if evil.connection == nil {
+            if sender.connection == nil {
                 try? await link.dial(address, known: nil)
                 try await Task.sleep(for: .milliseconds(100))
             } else {
-                evil.speak()
+                sender.sendFaults()
                 try await Task.sleep(for: .milliseconds(5))
             }
         }
-        print(evil.account)
+        print(sender.summary)
     }
 }
 
 /// Holds the connection and generates the faulty messages.
-final class Evil: Sendable {
+final class FaultSender: Sendable {
     private struct State {
         var connection: LinkConnection?
         var links = 0
-        var said = 0
-        var heard: [NodeID: Presence] = [:]
+        var sentCount = 0
+        var presences: [NodeID: Presence] = [:]
         var random = SeededGenerator(seed: 666)
     }
 
     private let identity: DataDirectory.Identity
-    private let lies: [EvilPeer.Lie]
+    private let faults: [EvilPeer.Fault]
     private let state = Mutex(State())
 
-    init(_ identity: DataDirectory.Identity, _ lies: [EvilPeer.Lie]) {
+    init(_ identity: DataDirectory.Identity, _ faults: [EvilPeer.Fault]) {
         self.identity = identity
-        self.lies = lies
+        self.faults = faults
     }
 
     var connection: LinkConnection? { state.withLock { $0.connection } }
-    var account: String { state.withLock { "links \($0.links) lies \($0.said)" } }
+    var summary: String { state.withLock { "links \($0.links) lies \($0.sentCount)" } }
 
     var callbacks: LinkCallbacks {
         LinkCallbacks(
@@ -98,7 +98,7 @@ final class Evil: Sendable {
                     LinkMessage.datagramKey(Bytes32(Sodium.random(32)) ?? .zero).encoded
                 ])
             },
-            message: { _, bytes in self.hear(bytes) },
+            message: { _, bytes in self.receive(bytes) },
             closed: { connection, _, _ in
                 self.state.withLock { state in
                     if state.connection === connection { state.connection = nil }
@@ -107,54 +107,54 @@ final class Evil: Sendable {
     }
 
     /// Collects members' real presences, on which the accusations and forgeries are based.
-    private func hear(_ bytes: [UInt8]) {
+    private func receive(_ bytes: [UInt8]) {
         guard case .rumours(let list)? = try? LinkMessage(decoding: bytes) else { return }
         var reader = WireReader(list)
-        for rumour in (try? Rumour.decode(from: &reader)) ?? [] {
-            if case .presence(let presence, _) = rumour {
-                state.withLock { $0.heard[presence.node] = presence }
+        for item in (try? Rumour.decode(from: &reader)) ?? [] {
+            if case .presence(let presence, _) = item {
+                state.withLock { $0.presences[presence.node] = presence }
             }
         }
     }
 
-    func speak() {
+    func sendFaults() {
         state.withLock { state in
             guard let connection = state.connection else { return }
-            for lie in lies {
-                let messages = tell(lie, &state)
-                state.said += messages.count
+            for fault in faults {
+                let messages = makeMessages(fault, &state)
+                state.sentCount += messages.count
                 connection.send(messages)
             }
         }
     }
 
-    private func tell(_ lie: EvilPeer.Lie, _ state: inout State) -> [[UInt8]] {
-        let targets = state.heard.values.sorted { $0.node < $1.node }
-        switch lie {
+    private func makeMessages(_ fault: EvilPeer.Fault, _ state: inout State) -> [[UInt8]] {
+        let targets = state.presences.values.sorted { $0.node < $1.node }
+        switch fault {
         case .garbage:
             let count = Int(state.random.next() % 200) + 1
             return [(0..<count).map { _ in UInt8(truncatingIfNeeded: state.random.next()) }]
         case .accuse:
-            var rumours: [Rumour] = []
+            var gossip: [Rumour] = []
             for target in targets {
                 for accuser in targets {
                     let name = accuser.node.short
-                    rumours.append(.suspect(target.node.short, target.version, by: name))
-                    rumours.append(.away(target.node.short, target.version, by: name))
+                    gossip.append(.suspect(target.node.short, target.version, by: name))
+                    gossip.append(.away(target.node.short, target.version, by: name))
                 }
             }
-            return [told(rumours)]
-        case .forge: return [told(forgeries(targets))]
+            return [encodeGossip(gossip)]
+        case .forge: return [encodeGossip(forgeries(targets))]
         case .flood:
-            let nobody = NodeID(Sodium.random(32)) ?? .zero
+            let unknownNode = NodeID(Sodium.random(32)) ?? .zero
             return (0..<50).flatMap { _ in
                 [
-                    LinkMessage.ping(1).encoded, LinkMessage.wantCertificate(nobody).encoded,
+                    LinkMessage.ping(1).encoded, LinkMessage.wantCertificate(unknownNode).encoded,
                     LinkMessage.syncPlease.encoded, LinkMessage.credit(.max).encoded,
-                    LinkMessage.certificate(nobody.array).encoded, LinkMessage.prune.encoded,
+                    LinkMessage.certificate(unknownNode.array).encoded, LinkMessage.prune.encoded,
                 ]
             }
-        case .boast: return boasts()
+        case .boast: return hugeLogClaims()
         case .claim:
             guard let scope = Scope("_mesh@all"), let victim = targets.first else {
                 return []
@@ -162,7 +162,7 @@ final class Evil: Sendable {
             let log = LogName(
                 scope: scope,
                 author: Author(
-                    node: victim.node, life: Life(victim.version.incarnation)))
+                    node: victim.node, generation: WriterGeneration(victim.version.incarnation)))
             return [
                 LinkMessage.have(log, through: .max).encoded,
                 LinkMessage.syncTurn([1, 2, 3]).encoded,
@@ -172,15 +172,16 @@ final class Evil: Sendable {
     }
 
     /// Correctly signed commits at nearly the greatest sequence number, without any predecessors.
-    private func boasts() -> [[UInt8]] {
+    private func hugeLogClaims() -> [[UInt8]] {
         guard let scope = Scope("menu@all"), let key = try? RecordKey("boast") else { return [] }
         let record = Record(
             kind: .put, stamp: HybridTime(1), key: key, context: .empty, contentType: "",
             body: [1]
         ).encoded
         let mesh = identity.root.meshID
-        return (1...8 as ClosedRange<UInt64>).flatMap { life -> [[UInt8]] in
-            let author = Author(node: identity.certificate.node, life: Life(life))
+        return (1...8 as ClosedRange<UInt64>).flatMap { generation -> [[UInt8]] in
+            let author = Author(
+                node: identity.certificate.node, generation: WriterGeneration(generation))
             let last = Dot.sequenceMax - 1
             let commit = Commit(
                 signing: [record], ids: [Record.id(of: record, in: mesh)], scope: scope,
@@ -207,15 +208,15 @@ final class Evil: Sendable {
             var reader = WireReader(bytes)
             let vouch = Vouch(
                 key: identity.nodeKey, mesh: identity.root.meshID, version: version,
-                subject: target.node, .there)
+                subject: target.node, .reachable)
             let forged = (try? Presence(from: &reader)).map { [Rumour.presence($0, address: nil)] }
             return (forged ?? []) + [.vouch(vouch)]
         }
     }
 
-    private func told(_ rumours: [Rumour]) -> [UInt8] {
+    private func encodeGossip(_ gossip: [Rumour]) -> [UInt8] {
         var writer = WireWriter()
-        Rumour.encode(rumours, to: &writer)
+        Rumour.encode(gossip, to: &writer)
         return LinkMessage.rumours(writer.bytes).encoded
     }
 }

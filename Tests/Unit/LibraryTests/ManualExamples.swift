@@ -19,7 +19,7 @@ enum ManualExamples {
         configuration.listenPort = port
         configuration.discovery = false
         configuration.seeds = [seed]
-        if configuration.isOfNoMesh { try configuration.join(ticket: ticket) }
+        if configuration.needsEnrolment { try configuration.join(ticket: ticket) }
         return configuration
     }
 

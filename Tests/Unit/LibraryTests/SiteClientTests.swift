@@ -35,9 +35,9 @@ private func withPair(_ body: (TestSite.Server, TestSite.Server, String) async t
 extension SiteClient {
     /// Whether the client has discovered another server. It still prefers `url` afterwards.
     fileprivate func knowsAlternative(to url: String) -> Bool {
-        passOver(url)
-        guard let other = first()?.url, other != url else { return false }
-        passOver(other)
+        demote(url)
+        guard let other = preferred()?.url, other != url else { return false }
+        demote(other)
         return true
     }
 }
@@ -140,7 +140,7 @@ extension SiteClient {
                 }
             }
             let client = NodeClient(
-                .http(host: "127.0.0.1", port: port.number, token: nil), patience: .seconds(20))
+                .http(host: "127.0.0.1", port: port.number, token: nil), timeout: .seconds(20))
             for _ in 0..<3 { #expect(try await client.namespaces().namespaces.isEmpty) }
         }
     }

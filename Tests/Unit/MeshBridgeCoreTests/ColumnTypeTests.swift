@@ -7,10 +7,10 @@ import Testing
     @Test func `a number is accepted only if the column holds it without loss`() {
         let price = ColumnType.fixed(precision: 3, scale: 2)
         for thousandths in stride(from: -11_000, through: 11_000, by: 25) {
-            let whole: String? = thousandths % 1000 == 0 ? String(thousandths / 1000) : nil
+            let integer: String? = thousandths % 1000 == 0 ? String(thousandths / 1000) : nil
             let fits: Bool = thousandths % 10 == 0 && abs(thousandths) < 10_000
             for text in ["\(thousandths)e-3", "\(Double(thousandths) / 1000)00"] {
-                #expect(ColumnType.integer.input(for: text) == whole)
+                #expect(ColumnType.integer.input(for: text) == integer)
                 #expect((price.input(for: text) != nil) == fits)
             }
         }

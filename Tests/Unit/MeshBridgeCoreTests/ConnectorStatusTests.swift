@@ -16,12 +16,12 @@ private func status(of instance: String) -> ConnectorStatus {
         var primary: ConnectorStatus?
         var secondary: ConnectorStatus?
         var claims: [String: StatusClaim] = [:]
-        var alarmed: Set<String> = []
+        var sawDuplicate: Set<String> = []
         var primaryWriters: [String] = []
         var second: UInt64 = 0
 
         mutating func run(_ roles: KeyValuePairs<String, ConnectorCondition.Role>, seconds: Int) {
-            (alarmed, primaryWriters) = ([], [])
+            (sawDuplicate, primaryWriters) = ([], [])
             for _ in 0..<seconds {
                 second += 1
                 for (name, role) in roles { step(name, as: role) }
@@ -32,14 +32,14 @@ private func status(of instance: String) -> ConnectorStatus {
             var claim = claims[name] ?? StatusClaim(instance: name)
             defer { claims[name] = claim }
             claim.observe([primary, secondary].compactMap { $0 }, as: role, now: .seconds(second))
-            if claim.duplicate != nil { alarmed.insert(name) }
+            if claim.duplicate != nil { sawDuplicate.insert(name) }
             if claim.shouldDeleteSecondary { secondary = nil }
             var own = status(of: name)
             (own.updatedMs, own.duplicate) = (second * 1000, claim.duplicate)
             if role != .active { own.state = role == .standby ? .standby : .retrying }
             guard let report = claim.report(own) else { return }
             claim.didWrite(report)
-            if claim.place == .primary {
+            if claim.slot == .primary {
                 primary = report
                 primaryWriters.append(name)
             } else {
@@ -54,14 +54,14 @@ private func status(of instance: String) -> ConnectorStatus {
         site.run(["b": .standby, "a": .active], seconds: 100)
         #expect(!site.primaryWriters.contains("b") && site.secondary?.instance == "b")
         site.run(["b": .active], seconds: 100)
-        #expect(site.primary?.instance == "b" && site.secondary == nil && site.alarmed.isEmpty)
+        #expect(site.primary?.instance == "b" && site.secondary == nil && site.sawDuplicate.isEmpty)
     }
 
     @Test(arguments: 1...16) func `duplicates are reported until one is killed`(phase: Int) {
         var site = Site()
         site.run(["a": .active], seconds: phase)
         site.run(["a": .active, "b": .active], seconds: 5)
-        #expect(site.alarmed == ["a", "b"])
+        #expect(site.sawDuplicate == ["a", "b"])
         site.run(["a": .active, "b": .active], seconds: 150)
         #expect(site.primary?.duplicate != nil && site.primaryWriters.count <= 20)
         site.run(["a": .active], seconds: 47)
@@ -70,9 +70,9 @@ private func status(of instance: String) -> ConnectorStatus {
 
     @Test func `a process in a crash loop is not reported as a duplicate`() {
         var site = Site()
-        for life in 0..<10 {
-            site.run(["\(life)": life % 3 == 0 ? .disconnected : .active], seconds: 2)
-            #expect(site.alarmed.isEmpty && site.primary?.instance == "\(life)")
+        for restart in 0..<10 {
+            site.run(["\(restart)": restart % 3 == 0 ? .disconnected : .active], seconds: 2)
+            #expect(site.sawDuplicate.isEmpty && site.primary?.instance == "\(restart)")
         }
     }
 
@@ -80,7 +80,7 @@ private func status(of instance: String) -> ConnectorStatus {
         var site = Site()
         site.run(["a": .active, "b": .disconnected], seconds: 100)
         #expect(site.primaryWriters.filter { $0 == "b" } == ["b"])
-        #expect(site.alarmed.isEmpty && site.secondary?.state == .retrying)
+        #expect(site.sawDuplicate.isEmpty && site.secondary?.state == .retrying)
         site.run(["a": .active], seconds: 47)
         #expect(site.secondary == nil)
     }
@@ -93,16 +93,16 @@ private func status(of instance: String) -> ConnectorStatus {
         let pause = ConnectorRequest(id: "1", action: .pause)
         condition.receive([pause])
         #expect(condition.status.answer(to: pause) == nil && condition.status.pausedBy == nil)
-        let isPaused = condition.noticeOperatorPause()
+        let isPaused = condition.confirmOperatorPause()
         #expect(isPaused && condition.status.answer(to: pause) != nil)
     }
 
     @Test func `a stored resume does not end a later pause`() {
         var condition = ConnectorCondition(status(of: "a"))
         for expected in [nil, "refusals"] {
-            condition.ownPause = "refusals"
+            condition.selfPauseReason = "refusals"
             condition.receive([ConnectorRequest(id: "1", action: .resume)])
-            #expect(condition.ownPause == expected)
+            #expect(condition.selfPauseReason == expected)
         }
     }
 

@@ -10,9 +10,9 @@ private struct Model {
     var window = SendWindow.onePerScope
     var scopes = 1
     var now = Duration.zero
-    var offers = 0
+    var sendCount = 0
     var confirmed: [Int] = []
-    var letters: Set<Int> = []
+    var deadLetters: Set<Int> = []
 
     mutating func load(_ numbers: Range<Int>) {
         let events = numbers.map {
@@ -28,13 +28,13 @@ private struct Model {
         while now < end {
             switch queue.step(at: now) {
             case .done:
-                letters.subtract(queue.redeemed.map { Int($0.id)! })
+                deadLetters.subtract(queue.deliveredLetters.map { Int($0.id)! })
                 return true
             case .halted: now = end
             case .wait(let delay): now = min(now + delay, end)
-            case .file(let delivery, _):
-                letters.insert(Int(delivery.id)!)
-                queue.finishFiling()
+            case .storeLetter(let delivery, _):
+                deadLetters.insert(Int(delivery.id)!)
+                queue.didStoreLetter()
             case .send: send(to: target)
             }
         }
@@ -44,7 +44,7 @@ private struct Model {
     private mutating func send(to target: (Int, Duration) -> DeliveryOutcome?) {
         let numbers = queue.beginSend(window).map { Int($0.id)! }
         var report = SendReport(count: numbers.count)
-        offers += numbers.count
+        sendCount += numbers.count
         for (position, number) in numbers.enumerated() {
             guard let outcome = target(number, now) else { break }
             report.outcomes[position] = outcome
@@ -85,7 +85,7 @@ private struct Model {
                     model.queue.resume()
                 }
             }
-            #expect(model.letters == bad, "seed \(seed)")
+            #expect(model.deadLetters == bad, "seed \(seed)")
             for scope in 0..<model.scopes {
                 let expected = (0..<200).filter { $0 % model.scopes == scope && !bad.contains($0) }
                 let arrived = model.confirmed.filter { $0 % model.scopes == scope }
@@ -107,19 +107,19 @@ private struct Model {
                     return .confirmed
                 }
                 #expect(model.confirmed == Array(0..<1000), "\(window) at \(rate)/s")
-                #expect(model.offers < 5000, "\(window) at \(rate)/s")
+                #expect(model.sendCount < 5000, "\(window) at \(rate)/s")
             }
         }
     }
 
     @Test func `a target's retry delay is respected, up to an hour`() {
-        for (asked, waited) in [(120, 120), (1_000_000, 3600)] {
+        for (requested, waited) in [(120, 120), (1_000_000, 3600)] {
             var model = Model()
             model.load(0..<1)
             model.run(seconds: 5000) { _, now in
-                now == .zero ? .deferred("busy", retryAfter: .seconds(asked)) : .confirmed
+                now == .zero ? .deferred("busy", retryAfter: .seconds(requested)) : .confirmed
             }
-            #expect(Int(model.now / .seconds(1)) == waited && model.offers == 2)
+            #expect(Int(model.now / .seconds(1)) == waited && model.sendCount == 2)
         }
     }
 
@@ -139,10 +139,10 @@ private struct Model {
                 model.load(batch)
                 model.run(seconds: 3600) { _, _ in .refused("bad signature") }
             }
-            #expect(model.queue.pauseReason != nil && model.letters.count == 4)
+            #expect(model.queue.pauseReason != nil && model.deadLetters.count == 4)
             model.run(seconds: 310) { _, _ in .confirmed }
             #expect(model.confirmed == Array(0..<200))
-            #expect(model.queue.pauseReason == nil && model.letters.isEmpty)
+            #expect(model.queue.pauseReason == nil && model.deadLetters.isEmpty)
         }
     }
 
@@ -150,7 +150,7 @@ private struct Model {
         var model = Model()
         model.load(0..<40)
         model.run(seconds: 600) { number, _ in number < 30 ? .refused("bad") : .confirmed }
-        #expect(model.letters == Set(0..<30) && model.confirmed == Array(30..<40))
+        #expect(model.deadLetters == Set(0..<30) && model.confirmed == Array(30..<40))
     }
 
     @Test func `resuming too early makes only ten dead letters and pauses again`() {
@@ -159,18 +159,18 @@ private struct Model {
         model.run(seconds: 1) { _, _ in .refused("bad") }
         model.queue.resume()
         model.run(seconds: 1) { _, _ in .refused("bad") }
-        #expect(model.letters == Set(0..<10) && model.queue.pauseReason != nil)
+        #expect(model.deadLetters == Set(0..<10) && model.queue.pauseReason != nil)
     }
 
     @Test func `a halt lasts until an operator ends it`() {
         var model = Model()
         model.load(0..<3)
         model.run(seconds: 100_000) { _, _ in .halted("gone") }
-        #expect(model.offers == 1 && model.queue.pauseReason == "gone")
+        #expect(model.sendCount == 1 && model.queue.pauseReason == "gone")
         let (blocking, now) = (model.queue.blocking!, model.now)
         model.queue.skip(blocking, at: now)
         model.run(seconds: 1) { _, _ in .confirmed }
-        #expect(model.letters == [0] && model.confirmed == [1, 2])
+        #expect(model.deadLetters == [0] && model.confirmed == [1, 2])
     }
 
     @Test func `a log entry is not delivered if the same batch retracts it`() {

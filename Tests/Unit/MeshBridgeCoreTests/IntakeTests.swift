@@ -5,17 +5,20 @@ import Testing
 
 @Suite struct IntakeTests {
     /// Returns a queue of messages whose topics are their keys. Those ending in `?` are refused.
-    private func holding(_ topics: [String], concurrency: Int = 1, shares: Bool = false) -> Intake {
-        var intake = Intake(plan: RequestPlan(concurrency: concurrency, sharesRequests: shares))
+    private func makeQueue(_ topics: [String], concurrency: Int = 1, batches: Bool = false)
+        -> IntakeQueue
+    {
+        var intake = IntakeQueue(
+            plan: RequestPlan(concurrency: concurrency, batchesWrites: batches))
         let messages = topics.enumerated().map { Message(topic: $1, body: Array("\($0)".utf8)) }
-        intake.hold(messages) { message throws(BridgeError) in
+        intake.load(messages) { message throws(BridgeError) in
             if message.topic.hasSuffix("?") { throw BridgeError("unmapped") }
             return MappedWrite(namespace: "n", site: nil, key: message.topic, effect: .delete)
         }
         return intake
     }
 
-    private func storeLetters(_ intake: inout Intake, areNew: Bool = true) -> Int {
+    private func storeLetters(_ intake: inout IntakeQueue, areNew: Bool = true) -> Int {
         var count = 0
         while case .storeLetter? = intake.next() {
             intake.recordLetter(isNew: areNew)
@@ -28,12 +31,12 @@ import Testing
     func `each key's messages become durable once and in order`(concurrency: Int) {
         let topics = ["a", "b", "a", "c", "b", "a", "c", "b"]
         for refused in 0..<(1 << topics.count) {
-            var (intake, durable) = (holding(topics, concurrency: concurrency), [Int]())
+            var (intake, durable) = (makeQueue(topics, concurrency: concurrency), [Int]())
             while let step = intake.next() {
                 switch step {
-                case .write(let lanes):
-                    for lane in lanes.reversed() {
-                        for (position, _) in lane.joined() {
+                case .write(let queues):
+                    for queue in queues.reversed() {
+                        for (position, _) in queue.joined() {
                             let isRefused = refused & (1 << position) != 0
                             intake.record(isRefused ? .refused("no") : .written, at: position)
                             if isRefused { break }
@@ -56,9 +59,9 @@ import Testing
     }
 
     @Test func `a resume allows ten more dead letters, and a skip or a timeout one`() {
-        var intake = holding(Array(repeating: "a?", count: 40))
+        var intake = makeQueue(Array(repeating: "a?", count: 40))
         var counts = [storeLetters(&intake)]
-        for wake in [Intake.Wake.timedOut, .skipped, .resumed] {
+        for wake in [IntakeQueue.WakeReason.timedOut, .skipped, .resumed] {
             intake.proceed(after: wake)
             counts.append(storeLetters(&intake))
         }
@@ -66,15 +69,15 @@ import Testing
     }
 
     @Test func `messages that are already dead letters do not cause a pause`() {
-        var intake = holding(Array(repeating: "a?", count: 40))
+        var intake = makeQueue(Array(repeating: "a?", count: 40))
         let count = storeLetters(&intake, areNew: false)
         #expect(count == 40)
     }
 
     @Test func `rows are batched into requests up to the first refused row`() {
-        var intake = holding((0..<2500).map { "k\($0)" } + ["a?", "b"], shares: true)
+        var intake = makeQueue((0..<2500).map { "k\($0)" } + ["a?", "b"], batches: true)
         var sizes: [Int] = []
-        if case .write(let lanes)? = intake.next() { sizes = lanes.joined().map(\.count) }
+        if case .write(let queues)? = intake.next() { sizes = queues.joined().map(\.count) }
         #expect(sizes == [1000, 1000, 500])
     }
 

@@ -8,13 +8,13 @@ import Testing
 @testable import MeshContent
 
 @Suite struct `A server that has downloaded a release` {
-    private func line(
+    private func status(
         _ active: UInt64, _ target: UInt64, _ phase: ChannelProgress.Phase
     ) -> ChannelProgress {
         ChannelProgress(
             channel: "menu", active: ReleaseNumber(epoch: 1, version: active),
-            target: ReleaseNumber(epoch: 1, version: target), phase: phase, bytesHere: 1,
-            bytesAll: 2, reason: phase == .failed ? "no room" : "")
+            target: ReleaseNumber(epoch: 1, version: target), phase: phase, storedBytes: 1,
+            totalBytes: 2, reason: phase == .failed ? "no room" : "")
     }
 
     private func isDue(
@@ -26,22 +26,22 @@ import Testing
             manifest: .zero, manifestBytes: 1, totalBytes: 1, files: 1, created: 1, activateAt: time
         )
         return Activation.isDue(
-            release, readyFor: ready, patience: .seconds(60), localTime: clock,
+            release, readyFor: ready, timeout: .seconds(60), localTime: clock,
             neighbours: neighbours)
     }
 
     @Test func `activates it once its neighbours are ready or the wait times out`() {
         #expect(isDue([]))
-        #expect(!isDue([line(2, 4, .fetching)]))
+        #expect(!isDue([status(2, 4, .fetching)]))
         #expect(!isDue([nil]))
-        #expect(isDue([line(2, 4, .ready), line(4, 4, .active), line(2, 4, .failed)]))
-        #expect(isDue([line(2, 4, .fetching), nil], ready: .seconds(60)))
+        #expect(isDue([status(2, 4, .ready), status(4, 4, .active), status(2, 4, .failed)]))
+        #expect(isDue([status(2, 4, .fetching), nil], ready: .seconds(60)))
     }
 
     @Test func `waits only briefly for a neighbour that does not report the release`() {
-        #expect(!isDue([line(2, 2, .active)], ready: .seconds(9)))
-        #expect(isDue([line(2, 2, .active), nil], ready: .seconds(10)))
-        #expect(!isDue([line(2, 4, .fetching), nil], ready: .seconds(59)))
+        #expect(!isDue([status(2, 2, .active)], ready: .seconds(9)))
+        #expect(isDue([status(2, 2, .active), nil], ready: .seconds(10)))
+        #expect(!isDue([status(2, 4, .fetching), nil], ready: .seconds(59)))
     }
 
     @Test func `waits for the activation time on its local clock`() {
@@ -51,8 +51,8 @@ import Testing
     }
 
     @Test func `reports a status that round-trips through its encoding`() throws {
-        let lines = [line(2, 4, .fetching), line(2, 4, .failed)]
-        #expect(try ChannelProgress.decode(ChannelProgress.encode(lines)) == lines)
+        let statuses = [status(2, 4, .fetching), status(2, 4, .failed)]
+        #expect(try ChannelProgress.decode(ChannelProgress.encode(statuses)) == statuses)
         let node: NodeID = TestMesh.bytes(3, 3)
         #expect(ChannelProgress.node(of: try ChannelProgress.key(of: node)) == node)
     }

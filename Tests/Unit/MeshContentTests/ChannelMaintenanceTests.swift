@@ -72,7 +72,7 @@ import Testing
             settings: RolloutSettings(keep: 9, peerTimeout: .seconds(60), hasProbe: false),
             disk: ["menu": disk])
         let records = releases.indices.map { index -> RolloutRecord in
-            .release(channel.sign(releases[index], back: index > 0 ? releases[index - 1] : nil))
+            .release(channel.sign(releases[index], rollback: index > 0 ? releases[index - 1] : nil))
         }
         let effects = rollout.step(.records(records), at: time)
         return (rollout, effects)

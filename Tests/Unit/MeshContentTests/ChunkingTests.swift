@@ -7,7 +7,7 @@ import Testing
 
 @testable import MeshContent
 
-func noise(_ count: Int, seed: UInt64) -> [UInt8] {
+func randomBytes(_ count: Int, seed: UInt64) -> [UInt8] {
     var random = SeededGenerator(seed: seed)
     return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next() >> 32) }
 }
@@ -15,7 +15,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
 @Suite struct `The chunker` {
     @Test func `covers the input with chunks of bounded, near-normal length`() throws {
         try Sodium.start()
-        let lengths = Chunker.lengths(noise(4 << 20, seed: 1))
+        let lengths = Chunker.lengths(randomBytes(4 << 20, seed: 1))
         #expect(lengths.reduce(0, +) == 4 << 20)
         for length in lengths.dropLast() {
             #expect(
@@ -35,7 +35,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
 
     @Test func `changes only the chunks near an insertion`() throws {
         try Sodium.start()
-        let old = noise(2 << 20, seed: 2)
+        let old = randomBytes(2 << 20, seed: 2)
         let new = Array(old.prefix(700_001)) + [1, 2, 3] + Array(old.dropFirst(700_001))
         func ids(_ bytes: [UInt8]) -> [Digest] {
             var start = 0
@@ -51,7 +51,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
     @Test func `keeps its chunk boundaries stable across versions`() throws {
         try Sodium.start()
         // Changing the gear table or a mask would prevent the reuse of all published chunks.
-        let lengths = Chunker.lengths(noise(400_000, seed: 3))
+        let lengths = Chunker.lengths(randomBytes(400_000, seed: 3))
         #expect(
             lengths == [
                 34376, 34595, 35069, 35599, 43723, 35132, 50920, 51525, 45798, 33263,
@@ -63,7 +63,7 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
     @Test func `reproduces its target and contains only the changed bytes`() {
         var random = SeededGenerator(seed: 4)
         for _ in 0..<300 {
-            let base = noise(Int(random.next() % 200), seed: random.next())
+            let base = randomBytes(Int(random.next() % 200), seed: random.next())
             var new = base
             for _ in 0..<(random.next() % 3) where !new.isEmpty {
                 new[Int(random.next() % UInt64(new.count))] ^= 1
@@ -76,12 +76,12 @@ func noise(_ count: Int, seed: UInt64) -> [UInt8] {
             var reader = WireReader(writer.bytes)
             #expect((try? Patch(from: &reader, limit: 1000)) == patch)
         }
-        var edited = noise(30_000, seed: 5)
+        var edited = randomBytes(30_000, seed: 5)
         let base = edited
-        edited.replaceSubrange(9_000..<13_096, with: noise(4096, seed: 6))
+        edited.replaceSubrange(9_000..<13_096, with: randomBytes(4096, seed: 6))
         #expect(Patch(from: base, to: edited).newByteCount <= 4096)
         // With several edits, the unchanged bytes between them are still copied from the base.
-        edited.replaceSubrange(20_000..<20_100, with: noise(100, seed: 7))
+        edited.replaceSubrange(20_000..<20_100, with: randomBytes(100, seed: 7))
         edited.insert(contentsOf: [1, 2, 3], at: 500)
         let patch = Patch(from: base, to: edited)
         #expect(patch.newByteCount <= 4096 + 100 + 3 && patch.steps.count <= 5)

@@ -12,12 +12,12 @@ import Testing
 struct Channel {
     let mesh: TestMesh
     let keys: [SigningKey]
-    let charter: Charter
+    let delegation: PublisherDelegation
 
     init(_ mesh: TestMesh, name: String = "menu", epoch: UInt32 = 1, roots: Int = 2) {
         self.mesh = mesh
         keys = (0..<2).map { TestMesh.key(UInt8(100 + $0), UInt8(truncatingIfNeeded: epoch)) }
-        charter = Charter(
+        delegation = PublisherDelegation(
             channel: name, epoch: epoch, threshold: 2, keys: keys.map(\.publicKey.id),
             root: mesh.root, signers: (0..<roots).map { TestMesh.key(201 + UInt8($0), 0) })
     }
@@ -32,10 +32,11 @@ struct Channel {
             created: 1, message: "spring", stages: stages)
     }
 
-    func sign(_ release: Release, by count: Int = 2, back: Release? = nil) -> SignedRelease {
+    func sign(_ release: Release, by count: Int = 2, rollback: Release? = nil) -> SignedRelease {
         SignedRelease(
-            release, charter: charter, mesh: mesh.root.meshID, signers: Array(keys.prefix(count)),
-            wayBack: back)
+            release, delegation: delegation, mesh: mesh.root.meshID,
+            signers: Array(keys.prefix(count)),
+            presignedRollback: rollback)
     }
 }
 
@@ -44,31 +45,32 @@ struct Channel {
         let channel = Channel(try TestMesh())
         let stages: [Stage] = [.sites(["s1", "s2"]), .group("north"), .percent(10), .all]
         let signed = channel.sign(
-            channel.release(4, audience: .group("north"), stages: stages), back: channel.release(5))
-        let again = try SignedRelease(decoding: signed.encoded, root: channel.mesh.root)
-        #expect(again == signed)
-        #expect(again.release.stages == stages)
-        let back = try #require(again.back)
-        #expect(back.release.number.version == 5 && back.back == nil)
-        #expect(try SignedRelease(decoding: back.encoded, root: channel.mesh.root) == back)
+            channel.release(4, audience: .group("north"), stages: stages),
+            rollback: channel.release(5))
+        let decoded = try SignedRelease(decoding: signed.encoded, root: channel.mesh.root)
+        #expect(decoded == signed)
+        #expect(decoded.release.stages == stages)
+        let rollback = try #require(decoded.rollback)
+        #expect(rollback.release.number.version == 5 && rollback.rollback == nil)
+        #expect(try SignedRelease(decoding: rollback.encoded, root: channel.mesh.root) == rollback)
     }
 
     @Test func `is rejected if it is modified, truncated or extended`() throws {
         let channel = Channel(try TestMesh())
-        let bytes = channel.sign(channel.release(2), back: channel.release(3)).encoded
+        let bytes = channel.sign(channel.release(2), rollback: channel.release(3)).encoded
         for index in bytes.indices {
             var changed = bytes
             changed[index] ^= 0x10
-            #expect(throws: ContentRefusal.self) {
+            #expect(throws: ReleaseError.self) {
                 try SignedRelease(decoding: changed, root: channel.mesh.root)
             }
         }
         for count in [0, 1, bytes.count / 2, bytes.count - 1] {
-            #expect(throws: ContentRefusal.self) {
+            #expect(throws: ReleaseError.self) {
                 try SignedRelease(decoding: Array(bytes.prefix(count)), root: channel.mesh.root)
             }
         }
-        #expect(throws: ContentRefusal.self) {
+        #expect(throws: ReleaseError.self) {
             try SignedRelease(decoding: bytes + [0], root: channel.mesh.root)
         }
     }
@@ -76,16 +78,16 @@ struct Channel {
     @Test func `needs a threshold of publisher signatures and of root signatures`() throws {
         let mesh = try TestMesh()
         let channel = Channel(mesh)
-        #expect(throws: ContentRefusal.belowThreshold(1, of: 2)) {
+        #expect(throws: ReleaseError.belowThreshold(1, of: 2)) {
             try SignedRelease(
                 decoding: channel.sign(channel.release(2), by: 1).encoded, root: mesh.root)
         }
         let weak = Channel(mesh, roots: 1)
-        #expect(throws: ContentRefusal.belowThreshold(1, of: 2)) {
+        #expect(throws: ReleaseError.belowThreshold(1, of: 2)) {
             try SignedRelease(decoding: weak.sign(weak.release(2)).encoded, root: mesh.root)
         }
         let foreign = Channel(try TestMesh(seed: 9))
-        #expect(throws: ContentRefusal.self) {
+        #expect(throws: ReleaseError.self) {
             try SignedRelease(decoding: foreign.sign(foreign.release(2)).encoded, root: mesh.root)
         }
     }
@@ -96,15 +98,15 @@ struct Channel {
             channel.release(2, channel: "prices"), channel.release(2, epoch: 2),
             channel.release(.max),
         ] {
-            #expect(throws: ContentRefusal.wrongChannel) {
+            #expect(throws: ReleaseError.wrongChannel) {
                 try SignedRelease(
                     decoding: channel.sign(release).encoded, root: channel.mesh.root)
             }
         }
         // The rollback must have exactly the next version number.
-        #expect(throws: ContentRefusal.wrongChannel) {
+        #expect(throws: ReleaseError.wrongChannel) {
             try SignedRelease(
-                decoding: channel.sign(channel.release(2), back: channel.release(9)).encoded,
+                decoding: channel.sign(channel.release(2), rollback: channel.release(9)).encoded,
                 root: channel.mesh.root)
         }
     }
@@ -143,11 +145,11 @@ struct Channel {
         #expect(try Manifest(decoding: manifest.encoded) == manifest)
         #expect(manifest.files.map(\.path) == ["a", "b/c", "empty"])
         for count in 0..<manifest.encoded.count {
-            #expect(throws: ContentRefusal.self) {
+            #expect(throws: ReleaseError.self) {
                 try Manifest(decoding: Array(manifest.encoded.prefix(count)))
             }
         }
-        #expect(throws: ContentRefusal.self) { try Manifest(decoding: manifest.encoded + [0]) }
+        #expect(throws: ReleaseError.self) { try Manifest(decoding: manifest.encoded + [0]) }
     }
 
     @Test(arguments: [
@@ -156,18 +158,18 @@ struct Channel {
     ])
     func `with an unsafe path is rejected`(path: String) throws {
         let manifest = Manifest(channel: "menu", files: [file("good"), file(path)])
-        #expect(throws: ContentRefusal.self) { try Manifest(decoding: manifest.encoded) }
+        #expect(throws: ReleaseError.self) { try Manifest(decoding: manifest.encoded) }
     }
 
     @Test func `with colliding file or directory paths is rejected`() {
         for pair in [["a", "A"], ["a", "a"], ["a/b", "a"], ["A/b", "a"]] {
             let manifest = Manifest(channel: "menu", files: pair.map { file($0) })
-            #expect(throws: ContentRefusal.self) { try Manifest(decoding: manifest.encoded) }
+            #expect(throws: ReleaseError.self) { try Manifest(decoding: manifest.encoded) }
         }
     }
 
     @Test func `with a path that is not UTF-8 is rejected`() {
-        #expect(throws: ContentRefusal.malformed("manifest", .invalid("path"))) {
+        #expect(throws: ReleaseError.malformed("manifest", .invalid("path"))) {
             try Manifest(decoding: [1, 1, 0x64, 1, 1, 0, 0xf5, 0, 0])
         }
     }
@@ -177,6 +179,6 @@ struct Channel {
         writer.u8(1)
         writer.short("menu".utf8)
         writer.count(10_000_000)
-        #expect(throws: ContentRefusal.self) { try Manifest(decoding: writer.bytes) }
+        #expect(throws: ReleaseError.self) { try Manifest(decoding: writer.bytes) }
     }
 }

@@ -78,8 +78,8 @@ import Testing
         let release = channel.release(
             6, audience: .site("shop"), stages: [.sites(["shop", "other"]), .all])
         let status = ChannelProgress(
-            channel: "menu", active: number(6), target: number(6), phase: .active, bytesHere: 1,
-            bytesAll: 1)
+            channel: "menu", active: number(6), target: number(6), phase: .active, storedBytes: 1,
+            totalBytes: 1)
         _ = rollout.step(
             .records([.release(channel.sign(release)), .status(shop.node, [status])]), at: time)
         let effects = rollout.step(.tick(sitePeers: [], fleet: [shop, outsider]), at: time)

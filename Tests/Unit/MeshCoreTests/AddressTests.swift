@@ -12,7 +12,7 @@ import Testing
         #expect(address.description == text)
         #expect(Address(host: address.host, port: address.port) == address)
         #expect(!address.bareHost.contains("["))
-        #expect(address.isOfOneSegment == text.contains("%"))
+        #expect(address.isLinkLocal == text.contains("%"))
     }
 
     @Test(arguments: [

@@ -12,9 +12,9 @@ import Testing
 
     @Test func `follows a wall clock that is corrected after being years ahead`() {
         let wrong = HybridTime(0).next(wall: 4_102_444_800_000)
-        let mended = wrong.next(wall: 1_800_000_000_000)
-        #expect(mended.milliseconds == 1_800_000_000_000)
-        #expect(mended.next(wall: 1_800_000_000_000) > mended)
+        let corrected = wrong.next(wall: 1_800_000_000_000)
+        #expect(corrected.milliseconds == 1_800_000_000_000)
+        #expect(corrected.next(wall: 1_800_000_000_000) > corrected)
     }
 
     @Test func `does not overflow at the maximum value`() {

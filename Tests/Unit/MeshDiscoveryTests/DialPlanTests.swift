@@ -6,7 +6,7 @@ import MeshTesting
 import Testing
 
 @Suite struct `A dial plan` {
-    private let low: NodeID = TestMesh.bytes(3, 3)
+    private let peer: NodeID = TestMesh.bytes(3, 3)
     private let start = Instant(nanoseconds: 0)
 
     private func plan(_ own: NodeID, seeds: [Address] = []) -> DialPlan {
@@ -23,7 +23,7 @@ import Testing
         var (last, pauses) = (start, [(at: Double, pause: Double)]())
         for tenth in 0..<36_000 {
             let now = start.advanced(by: .milliseconds(100 * tenth))
-            if plan.due(now: now, linked: []).isEmpty { continue }
+            if plan.takeDue(now: now, linked: []).isEmpty { continue }
             pauses.append((last.since(start).seconds, now.since(last).seconds))
             last = now
             plan.failed("a:1", DialFailure(cause, "no"), now: now)
@@ -48,14 +48,14 @@ import Testing
 
     @Test func `lets the lower node ID dial at once and the higher wait a second`() {
         let other: NodeID = TestMesh.bytes(1, 1)
-        let (lower, higher) = low < other ? (low, other) : (other, low)
+        let (lower, higher) = peer < other ? (peer, other) : (other, peer)
         var first = plan(lower)
-        first.hear(higher, Incarnation(1), at: "h:1", now: start)
-        #expect(first.due(now: start, linked: []) == ["h:1"])
+        first.receiveBeacon(higher, Incarnation(1), at: "h:1", now: start)
+        #expect(first.takeDue(now: start, linked: []) == ["h:1"])
         var second = plan(higher)
-        second.hear(lower, Incarnation(1), at: "l:1", now: start)
-        #expect(second.due(now: start, linked: []).isEmpty)
-        #expect(second.due(now: after(1.1), linked: []) == ["l:1"])
+        second.receiveBeacon(lower, Incarnation(1), at: "l:1", now: start)
+        #expect(second.takeDue(now: start, linked: []).isEmpty)
+        #expect(second.takeDue(now: after(1.1), linked: []) == ["l:1"])
     }
 
     @Test func `dials the source of a replayed beacon at most once in five seconds`() {
@@ -63,8 +63,8 @@ import Testing
         var dials: [Int] = []
         for tenth in 0..<3000 {
             let now = after(Double(tenth) / 10)
-            plan.hear(low, Incarnation(1), at: "x:1", now: now)
-            for address in plan.due(now: now, linked: []) {
+            plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: now)
+            for address in plan.takeDue(now: now, linked: []) {
                 dials.append(tenth)
                 plan.failed(address, DialFailure(.unreachable, "refused"), now: now)
             }
@@ -77,58 +77,58 @@ import Testing
 
     @Test func `dials a restarted node immediately`() {
         var plan = plan(.zero)
-        plan.hear(low, Incarnation(1), at: "x:1", now: start)
-        _ = plan.due(now: start, linked: [])
+        plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: start)
+        _ = plan.takeDue(now: start, linked: [])
         for _ in 0..<6 { plan.failed("x:1", DialFailure(.unreachable, "refused"), now: after(10)) }
-        plan.hear(low, Incarnation(2), at: "x:1", now: after(11))
-        #expect(plan.due(now: after(11.1), linked: []) == ["x:1"])
+        plan.receiveBeacon(peer, Incarnation(2), at: "x:1", now: after(11))
+        #expect(plan.takeDue(now: after(11.1), linked: []) == ["x:1"])
     }
 
     @Test func `makes a forced dial even if the address's last beacon has expired`() {
         var plan = plan(.zero)
-        plan.hear(low, Incarnation(1), at: "x:1", now: start)
-        #expect(plan.due(now: after(100), linked: []).isEmpty)
-        plan.hear(low, Incarnation(1), at: "x:1", now: after(100))
-        plan.reach(low, at: "x:1", now: after(400))
-        #expect(plan.due(now: after(400), linked: []) == ["x:1"])
+        plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: start)
+        #expect(plan.takeDue(now: after(100), linked: []).isEmpty)
+        plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: after(100))
+        plan.forceDial(peer, at: "x:1", now: after(400))
+        #expect(plan.takeDue(now: after(400), linked: []) == ["x:1"])
         let failure = DialFailure(.unreachable, "no answer")
-        #expect(plan.failed("x:1", failure, now: after(402)) == low)
+        #expect(plan.failed("x:1", failure, now: after(402)) == peer)
     }
 
     @Test func `never dials itself again, nor a node that is linked`() {
         var plan = plan(.zero, seeds: ["self:1"])
-        #expect(plan.due(now: start, linked: []) == ["self:1"])
+        #expect(plan.takeDue(now: start, linked: []) == ["self:1"])
         plan.failed("self:1", DialFailure(.ownAddress, "self"), now: start)
-        #expect(plan.due(now: after(1000), linked: []).isEmpty)
-        plan.hear(low, Incarnation(1), at: "x:1", now: after(1000))
-        #expect(plan.due(now: after(1001), linked: [low]).isEmpty)
+        #expect(plan.takeDue(now: after(1000), linked: []).isEmpty)
+        plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: after(1000))
+        #expect(plan.takeDue(now: after(1001), linked: [peer]).isEmpty)
     }
 
     @Test func `redials its own former address after another node's beacon or a network change`() {
-        for changes in [true, false] {
+        for networkChanges in [true, false] {
             var plan = plan(.zero, seeds: ["x:1"])
-            _ = plan.due(now: start, linked: [])
+            _ = plan.takeDue(now: start, linked: [])
             plan.failed("x:1", DialFailure(.ownAddress, "self"), now: start)
-            #expect(plan.due(now: after(1000), linked: []).isEmpty)
-            if changes {
-                plan.hurry(now: after(1000))
+            #expect(plan.takeDue(now: after(1000), linked: []).isEmpty)
+            if networkChanges {
+                plan.networkChanged(now: after(1000))
             } else {
-                plan.hear(low, Incarnation(1), at: "x:1", now: after(1000))
+                plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: after(1000))
             }
-            #expect(plan.due(now: after(1040), linked: []) == ["x:1"])
+            #expect(plan.takeDue(now: after(1040), linked: []) == ["x:1"])
         }
     }
 
     @Test
     func `retries a seed that led to an unwanted node every ten minutes, and no other address`() {
         var plan = plan(.zero, seeds: ["x:1"])
-        plan.tell(low, at: "y:1", rung: .told, now: start)
-        #expect(plan.due(now: after(2), linked: []) == ["x:1", "y:1"])
-        for address in ["x:1", "y:1"] as [Address] { plan.linked(address, to: low, now: after(2)) }
+        plan.add(peer, at: "y:1", source: .told, now: start)
+        #expect(plan.takeDue(now: after(2), linked: []) == ["x:1", "y:1"])
+        for address in ["x:1", "y:1"] as [Address] { plan.linked(address, to: peer, now: after(2)) }
         var dialled: [Address] = []
         for second in 3..<1300 {
-            let due = plan.due(now: after(Double(second)), linked: []) { _ in .never }
-            for address in due { plan.linked(address, to: low, now: after(Double(second))) }
+            let due = plan.takeDue(now: after(Double(second)), linked: []) { _ in .never }
+            for address in due { plan.linked(address, to: peer, now: after(Double(second))) }
             dialled += due
         }
         #expect(dialled == ["x:1", "x:1"])
@@ -139,18 +139,18 @@ import Testing
         var plan = plan(.zero)
         for index in 0..<1020 {
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))
-            plan.tell(node, at: Address(host: "h\(index)", port: 22)!, rung: .told, now: start)
+            plan.add(node, at: Address(host: "h\(index)", port: 22)!, source: .told, now: start)
         }
-        var (perMinute, most) = (0, 0)
+        var (perMinute, peak) = (0, 0)
         for second in 0..<(60 * 60) {
-            if second.isMultiple(of: 60) { (perMinute, most) = (0, max(most, perMinute)) }
+            if second.isMultiple(of: 60) { (perMinute, peak) = (0, max(peak, perMinute)) }
             let now = after(Double(second))
-            for address in plan.due(now: now, linked: []) {
+            for address in plan.takeDue(now: now, linked: []) {
                 perMinute += 1
                 plan.failed(address, DialFailure(.unreachable, "refused"), now: now)
             }
         }
-        #expect((241...304).contains(most))
+        #expect((241...304).contains(peak))
         #expect(perMinute <= 180)
     }
 
@@ -158,11 +158,11 @@ import Testing
         var plan = plan(.zero)
         for index in 0..<9 {
             let address = Address(host: "h\(index)", port: 1)!
-            plan.tell(low, at: address, rung: .told, now: after(Double(index)))
+            plan.add(peer, at: address, source: .told, now: after(Double(index)))
         }
         #expect(plan.known.map(\.address) == ["h5:1", "h6:1", "h7:1", "h8:1"])
-        plan.reach(low, at: "h9:1", now: after(9))
-        #expect(plan.due(now: after(9), linked: []).first == "h9:1")
+        plan.forceDial(peer, at: "h9:1", now: after(9))
+        #expect(plan.takeDue(now: after(9), linked: []).first == "h9:1")
     }
 
     @Test func `starves no address when the rate limit is reached`() {
@@ -170,12 +170,12 @@ import Testing
         var tried: Set<Address> = []
         for index in 0..<400 {
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))
-            plan.tell(
-                node, at: Address(host: "h\(index)", port: 1)!, rung: .remembered, now: start)
+            plan.add(
+                node, at: Address(host: "h\(index)", port: 1)!, source: .remembered, now: start)
         }
         for tick in 0..<(5 * 180) {
             let now = after(Double(tick) / 5)
-            for address in plan.due(now: now, linked: []) {
+            for address in plan.takeDue(now: now, linked: []) {
                 tried.insert(address)
                 plan.failed(address, DialFailure(.unreachable, "refused"), now: now)
             }
@@ -185,13 +185,13 @@ import Testing
 
     @Test func `retries an advertised address within 38 s once it has worked`() {
         var plan = plan(.zero)
-        plan.tell(low, at: "h:1", rung: .told, now: start)
+        plan.add(peer, at: "h:1", source: .told, now: start)
         var now = after(2)
-        #expect(plan.due(now: now, linked: []) == ["h:1"])
-        plan.linked("h:1", to: low, now: now)
+        #expect(plan.takeDue(now: now, linked: []) == ["h:1"])
+        plan.linked("h:1", to: peer, now: now)
         var last = now
         for _ in 0..<20 {
-            while plan.due(now: now, linked: []).isEmpty {
+            while plan.takeDue(now: now, linked: []).isEmpty {
                 now = now.advanced(by: .milliseconds(100))
                 #expect(now.since(last) <= .seconds(38))
             }
@@ -203,7 +203,7 @@ import Testing
     @Test func `limits the number of addresses during a flood of beacons`() {
         var plan = plan(.zero)
         for index in 0..<5000 {
-            plan.hear(
+            plan.receiveBeacon(
                 TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8)), Incarnation(1),
                 at: "h\(index):1", now: start)
         }

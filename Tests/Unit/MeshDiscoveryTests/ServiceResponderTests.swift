@@ -13,7 +13,7 @@ import Testing
         server: "till-1", site: "s12", node: TestMesh.bytes(0xab, 7), port: 7373,
         addresses: [IPAddress("10.1.2.3")!])
 
-    private func offered() -> ServiceResponder {
+    private func makeResponder() -> ServiceResponder {
         var responder = ServiceResponder()
         _ = responder.offer(service, at: start)
         return responder
@@ -31,26 +31,27 @@ import Testing
             + known
     }
 
-    private func holds(_ bytes: [UInt8], _ part: [UInt8]) -> Bool {
+    private func contains(_ bytes: [UInt8], _ part: [UInt8]) -> Bool {
         bytes.indices.contains { bytes[$0...].starts(with: part) }
     }
 
     @Test func `announces a service twice, and withdraws it with a TTL of zero`() {
         var responder = ServiceResponder()
-        let told = responder.offer(service, at: start)
-        #expect(told.count == 2 && responder.offer(service, at: start).isEmpty)
-        guard case .tell(let bytes, after: .zero) = told[0] else {
+        let announcements = responder.offer(service, at: start)
+        #expect(announcements.count == 2 && responder.offer(service, at: start).isEmpty)
+        guard case .multicast(let bytes, after: .zero) = announcements[0] else {
             Issue.record("there is no immediate announcement")
             return
         }
         // The header is that of an authoritative response without questions.
         #expect(bytes.prefix(6) == [0, 0, 0x84, 0, 0, 0])
-        #expect(holds(bytes, [0, 33, 0, 1, 0, 0, 0, 120]) && holds(bytes, [10, 1, 2, 3]))
-        guard case .tell(let gone, after: .zero)? = responder.offer(nil, at: start).first else {
+        #expect(contains(bytes, [0, 33, 0, 1, 0, 0, 0, 120]) && contains(bytes, [10, 1, 2, 3]))
+        guard case .multicast(let goodbye, after: .zero)? = responder.offer(nil, at: start).first
+        else {
             Issue.record("the service is not withdrawn")
             return
         }
-        #expect(holds(gone, [0, 33, 0, 1, 0, 0, 0, 0]))
+        #expect(contains(goodbye, [0, 33, 0, 1, 0, 0, 0, 0]))
         let later = start.advanced(by: .seconds(9))
         #expect(
             responder.receive(query("_holdfast._tcp.local", 12), from: 5353, at: later).isEmpty)
@@ -61,30 +62,30 @@ import Testing
         ("holdfast-abababab.local", 1), ("_holdfast._tcp.local", 255),
     ])
     func `multicasts a response to a query for its records`(name: String, type: UInt8) {
-        var responder = offered()
+        var responder = makeResponder()
         let node = String(service.node.description.prefix(8))
-        let asked = name.replacing("abababab", with: node)
+        let request = name.replacing("abababab", with: node)
         let later = start.advanced(by: .seconds(2))
-        let effects = responder.receive(query(asked, type), from: 5353, at: later)
-        guard case .tell(let bytes, let delay)? = effects.first else {
+        let effects = responder.receive(query(request, type), from: 5353, at: later)
+        guard case .multicast(let bytes, let delay)? = effects.first else {
             Issue.record("\(name) has no answer")
             return
         }
         #expect(delay >= .milliseconds(20) && delay <= .milliseconds(120))
-        #expect(holds(bytes, [10, 1, 2, 3]))
+        #expect(contains(bytes, [10, 1, 2, 3]))
         // An immediate repeat of the query gets no response.
-        #expect(responder.receive(query(asked, type), from: 5353, at: later).isEmpty)
+        #expect(responder.receive(query(request, type), from: 5353, at: later).isEmpty)
     }
 
     @Test func `ignores queries for other records, and suppresses known answers`() throws {
-        var responder = offered()
+        var responder = makeResponder()
         let later = start.advanced(by: .seconds(2))
         for (name, type) in [("_http._tcp.local", 12), ("_holdfast._tcp.local", 16)] {
-            let asked = query(name, UInt8(type))
-            #expect(responder.receive(asked, from: 5353, at: later).isEmpty, "\(name)")
+            let request = query(name, UInt8(type))
+            #expect(responder.receive(request, from: 5353, at: later).isEmpty, "\(name)")
         }
-        let mark = service.node.description.prefix(8)
-        let label = "till-1 \(mark)"
+        let idPrefix = service.node.description.prefix(8)
+        let label = "till-1 \(idPrefix)"
         // The compression pointer refers to the service type at offset 12.
         let target = [UInt8(label.utf8.count)] + Array(label.utf8) + [0xc0, 12]
         func known(_ seconds: UInt8) -> [UInt8] {
@@ -98,24 +99,24 @@ import Testing
     }
 
     @Test func `replies by unicast to a query from a port other than 5353`() {
-        var responder = offered()
-        let asked = query("_holdfast._tcp.local", 12, id: 77)
-        guard case .reply(let bytes)? = responder.receive(asked, from: 40_000, at: start).first
+        var responder = makeResponder()
+        let request = query("_holdfast._tcp.local", 12, id: 77)
+        guard case .reply(let bytes)? = responder.receive(request, from: 40_000, at: start).first
         else {
             Issue.record("no reply")
             return
         }
         // The reply repeats the query's ID and question, and has a TTL of 10 s.
         #expect(bytes.prefix(6) == [0, 77, 0x84, 0, 0, 1])
-        #expect(holds(bytes, [0, 33, 0, 1, 0, 0, 0, 10]))
+        #expect(contains(bytes, [0, 33, 0, 1, 0, 0, 0, 10]))
     }
 
-    private func reply(to asked: [UInt8], server: String, addresses: [IPAddress]) -> [UInt8] {
+    private func reply(to request: [UInt8], server: String, addresses: [IPAddress]) -> [UInt8] {
         var responder = ServiceResponder()
         let offer = OfferedService(
             server: server, site: server, node: service.node, port: 7373, addresses: addresses)
         _ = responder.offer(offer, at: start)
-        guard case .reply(let bytes)? = responder.receive(asked, from: 40_000, at: start).first
+        guard case .reply(let bytes)? = responder.receive(request, from: 40_000, at: start).first
         else { return [] }
         return bytes
     }
@@ -126,18 +127,18 @@ import Testing
             to: query("_holdfast._tcp.local", 12), server: String(repeating: "n", count: 63),
             addresses: addresses)
         let label = String(repeating: "n", count: 54) + " " + service.node.description.prefix(8)
-        #expect(holds(bytes, [63] + label.utf8) && bytes.count <= 512)
+        #expect(contains(bytes, [63] + label.utf8) && bytes.count <= 512)
         // Only additional records were left out, so the truncation bit is clear.
         #expect(bytes.prefix(8) == [0, 0, 0x84, 0, 0, 1, 0, 1])
     }
 
     @Test func `does not crash or hang on corrupt queries`() {
-        var responder = offered()
+        var responder = makeResponder()
         var random = SeededGenerator(seed: 5)
-        let whole = query(
+        let valid = query(
             "_holdfast._tcp.local", 12, known: [0xc0, 12, 0, 12, 0, 1, 0, 0, 0, 9, 0, 2, 0xc0, 12])
         for _ in 0..<20_000 {
-            var bytes = whole
+            var bytes = valid
             for _ in 0...(random.next() % 4) {
                 bytes[Int(random.next() % UInt64(bytes.count))] = UInt8(
                     truncatingIfNeeded: random.next())
@@ -147,6 +148,6 @@ import Testing
         }
         // A name that points at itself.
         _ = responder.receive(
-            Array(whole.prefix(12)) + [0xc0, 12, 0, 12, 0, 1], from: 1, at: start)
+            Array(valid.prefix(12)) + [0xc0, 12, 0, 12, 0, 1], from: 1, at: start)
     }
 }

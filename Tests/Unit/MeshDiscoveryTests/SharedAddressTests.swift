@@ -17,50 +17,50 @@ import Testing
 
     private func view(
         _ holder: NodeID?, _ present: [NodeID], isReady: Bool = true
-    ) -> AddressDuty.View {
-        AddressDuty.View(holder: holder, present: Set(present), isReady: isReady)
+    ) -> SharedAddressElection.View {
+        SharedAddressElection.View(holder: holder, reachable: Set(present), isReady: isReady)
     }
 
     @Test func `stays with its holder while the holder is reachable`() {
-        var first = AddressDuty(of: nodes[0])
-        #expect(first.decide(view(nodes[2], nodes), at: at(0)) == .leave)
-        #expect(first.decide(view(nodes[2], nodes), at: at(60_000)) == .leave)
-        var last = AddressDuty(of: nodes[2])
+        var first = SharedAddressElection(of: nodes[0])
+        #expect(first.decide(view(nodes[2], nodes), at: at(0)) == .release)
+        #expect(first.decide(view(nodes[2], nodes), at: at(60_000)) == .release)
+        var last = SharedAddressElection(of: nodes[2])
         #expect(last.decide(view(nodes[2], nodes), at: at(0)) == .hold)
     }
 
     @Test func `is claimed after a delay that grows with a server's position`() {
-        let left = [nodes[0], nodes[1]]
-        var first = AddressDuty(of: nodes[0])
-        #expect(first.decide(view(nodes[2], left), at: at(0)) == .leave)
-        #expect(first.decide(view(nodes[2], left), at: at(300)) == .claim)
-        var second = AddressDuty(of: nodes[1])
-        #expect(second.decide(view(nodes[2], left), at: at(0)) == .leave)
-        #expect(second.decide(view(nodes[2], left), at: at(599)) == .leave)
-        #expect(second.decide(view(nodes[2], left), at: at(600)) == .claim)
+        let survivors = [nodes[0], nodes[1]]
+        var first = SharedAddressElection(of: nodes[0])
+        #expect(first.decide(view(nodes[2], survivors), at: at(0)) == .release)
+        #expect(first.decide(view(nodes[2], survivors), at: at(300)) == .claim)
+        var second = SharedAddressElection(of: nodes[1])
+        #expect(second.decide(view(nodes[2], survivors), at: at(0)) == .release)
+        #expect(second.decide(view(nodes[2], survivors), at: at(599)) == .release)
+        #expect(second.decide(view(nodes[2], survivors), at: at(600)) == .claim)
         // Meanwhile, the first server has claimed it.
-        #expect(second.decide(view(nodes[0], left), at: at(700)) == .leave)
+        #expect(second.decide(view(nodes[0], survivors), at: at(700)) == .release)
     }
 
     @Test func `restarts the takeover delay for each holder that fails`() {
-        var second = AddressDuty(of: nodes[1])
-        #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(0)) == .leave)
-        #expect(second.decide(view(nodes[0], [nodes[0], nodes[1]]), at: at(200)) == .leave)
-        #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(400)) == .leave)
+        var second = SharedAddressElection(of: nodes[1])
+        #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(0)) == .release)
+        #expect(second.decide(view(nodes[0], [nodes[0], nodes[1]]), at: at(200)) == .release)
+        #expect(second.decide(view(nodes[2], [nodes[0], nodes[1]]), at: at(400)) == .release)
     }
 
     @Test func `is claimed by a server that is not ready if no other claims it`() {
-        var first = AddressDuty(of: nodes[0])
-        #expect(first.decide(view(nil, [nodes[0]], isReady: false), at: at(0)) == .leave)
+        var first = SharedAddressElection(of: nodes[0])
+        #expect(first.decide(view(nil, [nodes[0]], isReady: false), at: at(0)) == .release)
         #expect(first.decide(view(nil, [nodes[0]], isReady: false), at: at(3300)) == .claim)
     }
 
     @Test func `is not taken by a server that has just started, even the previous holder`() {
-        var first = AddressDuty(of: nodes[0])
+        var first = SharedAddressElection(of: nodes[0])
         for holder in [nodes[0], nil] {
-            let view = AddressDuty.View(
-                holder: holder, present: [nodes[0]], isReady: true, isBarred: true)
-            #expect(first.decide(view, at: at(9000)) == .leave)
+            let view = SharedAddressElection.View(
+                holder: holder, reachable: [nodes[0]], isReady: true, isIneligible: true)
+            #expect(first.decide(view, at: at(9000)) == .release)
         }
     }
 }

@@ -13,21 +13,21 @@ private func value(_ result: Bool) -> Bool { result }
 
 @Suite struct `The certificate requests of a link` {
     @Test func `limit the verifications and the concurrent lookups`() {
-        var all = Introductions()
+        var all = CertificateRequests()
         let node: NodeID = TestMesh.bytes(1, 1)
-        #expect(!value(all.came()))
-        all.want(node, atMost: 2)
-        all.want(node, atMost: 2)
-        #expect(value(all.came()))
-        all.judged(node)
-        #expect(all.hasShown(node))
+        #expect(!value(all.beginVerification()))
+        all.expect(node, atMost: 2)
+        all.expect(node, atMost: 2)
+        #expect(value(all.beginVerification()))
+        all.endVerification(node)
+        #expect(all.hasReceived(node))
         // A server that has enrolled again has a second certificate, which may be the valid one.
-        #expect(value(all.came()))
-        all.judged(node)
-        #expect(!value(all.came()))
-        #expect(value(all.asked(limit: 1)))
-        #expect(!value(all.asked(limit: 1)))
-        all.shown()
-        #expect(value(all.asked(limit: 1)))
+        #expect(value(all.beginVerification()))
+        all.endVerification(node)
+        #expect(!value(all.beginVerification()))
+        #expect(value(all.beginLookup(limit: 1)))
+        #expect(!value(all.beginLookup(limit: 1)))
+        all.endLookup()
+        #expect(value(all.beginLookup(limit: 1)))
     }
 }

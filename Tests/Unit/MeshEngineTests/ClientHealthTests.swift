@@ -13,12 +13,12 @@ private struct Traffic {
     var failed: Int = 0
     var cause: String? = "forbidden"
 
-    static func stranger(_ number: Int, _ cause: String) -> Traffic {
+    static func unauthenticated(_ number: Int, _ cause: String) -> Traffic {
         Traffic(token: nil, host: "10.0.1.\(number)", failed: 50, cause: cause)
     }
 }
 
-private struct ClientBench {
+private struct ClientHarness {
     var facts: ClientFacts = ClientFacts()
     var now: Instant = Instant(nanoseconds: 0)
 
@@ -27,12 +27,13 @@ private struct ClientBench {
     /// Repeats the traffic every five seconds, and returns the codes at the end.
     mutating func run(_ seconds: Int, _ traffic: [Traffic] = []) -> [HealthIssue.Code] {
         var tally = RequestTally()
-        for one in traffic {
-            let flow = RequestTally.Flow(token: one.token, isWrite: one.isWrite)
-            for _ in 0..<one.served + one.failed { tally.count(flow, from: one.host) }
-            for _ in 0..<one.failed {
-                let name: String? = one.cause == "token_revoked" ? "old" : one.token
-                tally.fail(flow, from: one.host, cause: one.cause, token: name, namespace: nil)
+        for source in traffic {
+            let flow = RequestTally.Flow(token: source.token, isWrite: source.isWrite)
+            for _ in 0..<source.served + source.failed { tally.count(flow, from: source.host) }
+            for _ in 0..<source.failed {
+                let name: String? = source.cause == "token_revoked" ? "old" : source.token
+                tally.fail(
+                    flow, from: source.host, cause: source.cause, token: name, namespace: nil)
             }
         }
         for _ in 0..<seconds / 5 {
@@ -45,102 +46,103 @@ private struct ClientBench {
 
 @Suite struct ClientHealthTests {
     @Test func `lasting refusals of writes show among many reads, and clear`() {
-        var bench = ClientBench()
+        var harness = ClientHarness()
         let traffic = [Traffic(served: 1, failed: 1), Traffic(isWrite: false, served: 500)]
-        #expect(bench.run(25, traffic) == [])
-        #expect(bench.run(5, traffic) == [.requestsRefused])
-        #expect(bench.issues.first?.number(.percent) == 50)
-        #expect(bench.run(25) == [])
-        #expect(bench.run(5, traffic) == [])
+        #expect(harness.run(25, traffic) == [])
+        #expect(harness.run(5, traffic) == [.requestsRefused])
+        #expect(harness.issues.first?.number(.percent) == 50)
+        #expect(harness.run(25) == [])
+        #expect(harness.run(5, traffic) == [])
     }
 
     @Test func `a burst and a small share are no issue`() {
-        var bench = ClientBench()
-        #expect(bench.run(15, [Traffic(failed: 1000, cause: "busy")]) == [])
-        #expect(bench.run(600, [Traffic(served: 19, failed: 1)]) == [])
+        var harness = ClientHarness()
+        #expect(harness.run(15, [Traffic(failed: 1000, cause: "busy")]) == [])
+        #expect(harness.run(600, [Traffic(served: 19, failed: 1)]) == [])
     }
 
     @Test func `keys that exist are an issue only if no write succeeds`() {
-        var bench = ClientBench()
-        #expect(bench.run(60, [Traffic(served: 1, failed: 9, cause: "exists")]) == [])
-        #expect(bench.run(30, [Traffic(failed: 9, cause: "exists")]) == [.requestsRefused])
+        var harness = ClientHarness()
+        #expect(harness.run(60, [Traffic(served: 1, failed: 9, cause: "exists")]) == [])
+        #expect(harness.run(30, [Traffic(failed: 9, cause: "exists")]) == [.requestsRefused])
     }
 
     @Test func `an issue persists between infrequent failing requests`() {
-        var bench = ClientBench()
+        var harness = ClientHarness()
         for sale in 1...10 {
-            _ = bench.run(5, [Traffic(failed: 1)])
-            #expect(bench.run(120) == (sale < 6 ? [] : [.requestsRefused]))
+            _ = harness.run(5, [Traffic(failed: 1)])
+            #expect(harness.run(120) == (sale < 6 ? [] : [.requestsRefused]))
         }
-        #expect(bench.run(400) == [])
+        #expect(harness.run(400) == [])
     }
 
     @Test func `an issue persists between infrequent bursts of retries`() {
-        var bench = ClientBench()
+        var harness = ClientHarness()
         for sale in 1...4 {
-            _ = bench.run(15, [Traffic(failed: 1)])
-            #expect(bench.run(165) == (sale < 2 ? [] : [.requestsRefused]))
+            _ = harness.run(15, [Traffic(failed: 1)])
+            #expect(harness.run(165) == (sale < 2 ? [] : [.requestsRefused]))
         }
-        #expect(bench.run(5, [Traffic(served: 1)]) == [])
+        #expect(harness.run(5, [Traffic(served: 1)]) == [])
     }
 
     @Test(arguments: ["unauthorised", "token_revoked"])
     func `unauthenticated hosts count only as a majority of at least two`(cause: String) {
-        var bench = ClientBench()
-        let two: [Traffic] = [.stranger(1, cause), .stranger(2, cause)]
+        var harness = ClientHarness()
+        let two: [Traffic] = [.unauthenticated(1, cause), .unauthenticated(2, cause)]
         let tills = [Traffic(served: 1), Traffic(host: "10.0.0.2", served: 1)]
-        #expect(bench.run(600, [two[0]]) == [])
-        #expect(bench.run(600, two + tills) == [])
-        #expect(bench.run(30, two) == [.requestsRefused])
+        #expect(harness.run(600, [two[0]]) == [])
+        #expect(harness.run(600, two + tills) == [])
+        #expect(harness.run(30, two) == [.requestsRefused])
     }
 
     @Test func `one unauthenticated host counts if the last token was revoked`() {
-        var bench = ClientBench()
-        bench.facts.canTokensWrite = false
-        #expect(bench.run(60, [.stranger(1, "unauthorised")]) == [])
+        var harness = ClientHarness()
+        harness.facts.canTokensWrite = false
+        #expect(harness.run(60, [.unauthenticated(1, "unauthorised")]) == [])
         #expect(
-            bench.run(30, [.stranger(1, "token_revoked"), Traffic(isWrite: false, served: 1)]) == [
-                .requestsRefused
-            ])
+            harness.run(
+                30, [.unauthenticated(1, "token_revoked"), Traffic(isWrite: false, served: 1)]) == [
+                    .requestsRefused
+                ])
     }
 
     @Test func `a flood of unauthenticated hosts evicts no client`() {
-        var bench = ClientBench()
+        var harness = ClientHarness()
         let flood = (0..<2000).map { Traffic(token: nil, host: "\($0)", failed: 1, cause: "x") }
-        _ = bench.run(30, flood + [Traffic(failed: 1)])
-        #expect(bench.issues.first?.text(.token) == "till")
+        _ = harness.run(30, flood + [Traffic(failed: 1)])
+        #expect(harness.issues.first?.text(.token) == "till")
     }
 
     @Test func `slow responses name a slow disk`() {
-        var bench = ClientBench()
-        #expect(bench.run(30, [Traffic(failed: 1, cause: nil)]) == [.requestsSlow])
-        bench.facts.slowSync = .seconds(3)
-        #expect(bench.issues.map { $0.text(.cause) } == ["disk"])
+        var harness = ClientHarness()
+        #expect(harness.run(30, [Traffic(failed: 1, cause: nil)]) == [.requestsSlow])
+        harness.facts.slowSync = .seconds(3)
+        #expect(harness.issues.map { $0.text(.cause) } == ["disk"])
     }
 
     @Test func `three close crashes are a loop until the server outlasts them`() {
-        var bench = ClientBench()
+        var harness = ClientHarness()
         let harmless: [[UInt32]] = [
             [0, 25, 50], [0, 86_400, 172_800, 259_200], [0, 900, 925, 5],
         ]
         for starts in harmless {
-            bench.facts.starts = starts
-            #expect(bench.issues == [])
+            harness.facts.starts = starts
+            #expect(harness.issues == [])
         }
-        bench.facts.starts = [0, 90_000, 90_025, 90_050]
-        #expect(bench.run(45) == [.restarting])
-        #expect(bench.run(5) == [])
-        bench.facts.starts = [0, 2, 4, 10_000]
-        #expect(bench.issues == [])
+        harness.facts.starts = [0, 90_000, 90_025, 90_050]
+        #expect(harness.run(45) == [.restarting])
+        #expect(harness.run(5) == [])
+        harness.facts.starts = [0, 2, 4, 10_000]
+        #expect(harness.issues == [])
     }
 
     @Test(arguments: [
         (365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true), (6, 1, false),
     ])
     func `a token in use is reported before it expires`(days: Int, left: Int, isDue: Bool) {
-        var bench = ClientBench()
-        bench.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]
-        #expect(bench.run(5) == [])
-        #expect(bench.run(5, [Traffic(served: 1)]) == (isDue ? [.tokenExpiring] : []))
+        var harness = ClientHarness()
+        harness.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]
+        #expect(harness.run(5) == [])
+        #expect(harness.run(5, [Traffic(served: 1)]) == (isDue ? [.tokenExpiring] : []))
     }
 }

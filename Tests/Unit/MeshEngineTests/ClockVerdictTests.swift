@@ -15,34 +15,34 @@ import Testing
         Witness(offset: offset, site: site, rank: rank)
     }
 
-    private func standing(_ witnesses: [Witness], isCentral: Bool = false) -> ClockStanding {
+    private func status(_ witnesses: [Witness], isCentral: Bool = false) -> ClockStatus {
         var verdict = ClockVerdict()
         verdict.update(witnesses, isCentral: isCentral, isComplete: true)
-        return verdict.standing
+        return verdict.status
     }
 
     @Test func `follows the centre, then a server linked to it`() {
-        #expect(standing([peer(hour, .central), peer(.zero), peer(.zero)]) == .wrong(hour))
-        #expect(standing([peer(.zero, .central), peer(hour, .relay)]) == .confirmed)
-        #expect(standing([peer(hour, .relay), peer(.zero)]) == .wrong(hour))
+        #expect(status([peer(hour, .central), peer(.zero), peer(.zero)]) == .wrong(hour))
+        #expect(status([peer(.zero, .central), peer(hour, .relay)]) == .confirmed)
+        #expect(status([peer(hour, .relay), peer(.zero)]) == .wrong(hour))
     }
 
     @Test func `needs two peers that agree where none outranks it`() {
-        #expect(standing([]) == .unconfirmed)
-        #expect(standing([peer(hour)]) == .disputed(hour))
-        #expect(standing([peer(hour), peer(.zero - hour)]) == .disputed(hour))
-        #expect(standing([peer(hour), peer(hour)]) == .wrong(hour))
+        #expect(status([]) == .unconfirmed)
+        #expect(status([peer(hour)]) == .disputed(hour))
+        #expect(status([peer(hour), peer(.zero - hour)]) == .disputed(hour))
+        #expect(status([peer(hour), peer(hour)]) == .wrong(hour))
     }
 
     @Test func `lets two sites overrule the centre, but not one`() {
-        #expect(standing([peer(hour), peer(hour)], isCentral: true) == .disputed(hour))
-        #expect(standing([peer(hour), peer(hour, site: "s2")], isCentral: true) == .wrong(hour))
+        #expect(status([peer(hour), peer(hour)], isCentral: true) == .disputed(hour))
+        #expect(status([peer(hour), peer(hour, site: "s2")], isCentral: true) == .wrong(hour))
     }
 
     @Test func `waits for the centre, and keeps its verdict through an outage`() {
         var verdict = ClockVerdict()
         verdict.update([peer(.zero)], isCentral: false, isComplete: false)
-        #expect(verdict.standing == .unchecked)
+        #expect(verdict.status == .unchecked)
         verdict.update([peer(hour, .central)], isCentral: false, isComplete: false)
         verdict.update([peer(.zero)], isCentral: false, isComplete: true)
         #expect(verdict.error == hour)
@@ -52,10 +52,13 @@ import Testing
 @Suite struct `A host's clock` {
     @Test func `is corrected only by a majority of at least two peers`() {
         var clock = HostClock()
-        #expect(clock.judge([.seconds(9000)]) == nil)
-        #expect(clock.judge([.seconds(9000), .zero]) == nil)
-        #expect(clock.judge([.seconds(9000), .seconds(9001), .zero]) == .zero - .seconds(9000))
-        #expect(clock.judge([.seconds(9000), .seconds(9001), .zero]) == nil, "unchanged")
-        #expect(clock.judge([.zero, .zero]) == .zero)
+        #expect(clock.updateCorrection([.seconds(9000)]) == nil)
+        #expect(clock.updateCorrection([.seconds(9000), .zero]) == nil)
+        #expect(
+            clock.updateCorrection([.seconds(9000), .seconds(9001), .zero]) == .zero
+                - .seconds(9000))
+        #expect(
+            clock.updateCorrection([.seconds(9000), .seconds(9001), .zero]) == nil, "unchanged")
+        #expect(clock.updateCorrection([.zero, .zero]) == .zero)
     }
 }

@@ -11,12 +11,13 @@ import Testing
 @Suite struct `The centre's view of a site's connector` {
     private func server(
         _ site: String, state: Member.State = .alive, seconds: Int = 600,
-        troubles: [ServerReport.Trouble] = []
+        troubles: [ServerReport.HealthCode] = []
     ) -> ServerFacts {
-        let standing = ServerStanding(
+        let status = ObservedServer(
             name: "a", site: site, state: state, inStateFor: .seconds(seconds),
-            lack: Lack(count: 0, age: .zero), troubles: troubles, report: ServerReport.Content())
-        return ServerFacts(id: TestMesh.bytes(1, site.utf8.first ?? 0), standing: standing)
+            lag: RecordLag(count: 0, age: .zero), healthCodes: troubles,
+            report: ServerReport.Content())
+        return ServerFacts(id: TestMesh.bytes(1, site.utf8.first ?? 0), status: status)
     }
 
     private func issues(

@@ -28,12 +28,13 @@ private struct Shop {
         let (older, now) = (Self.release(1), Instant(nanoseconds: seconds * 1_000_000_000))
         let status = ChannelProgress(
             channel: "web", active: older.number,
-            target: phase == .active ? older.number : newer.number, phase: phase, bytesHere: bytes,
-            bytesAll: 100, reason: reason)
+            target: phase == .active ? older.number : newer.number, phase: phase,
+            storedBytes: bytes,
+            totalBytes: 100, reason: reason)
         let channel = ContentWatch.Channel(
             "web", releases: [(older, [0]), (newer, openStages)], statuses: [member.node: status])
         watch.observe([channel], localTime: "2030-01-01T12:00", now: now)
-        return watch.channels(of: member, isAble: isAble, upFor: nil, now: now).first?.state
+        return watch.channels(of: member, canProgress: isAble, upFor: nil, now: now).first?.state
     }
 }
 
@@ -61,7 +62,7 @@ private struct Shop {
         func isOverdue(hour: UInt64, bytes: UInt64, isOpen: Bool = false) -> Bool {
             let status = ChannelProgress(
                 channel: "web", active: nil, target: Shop.release(hour < 25 ? 1 : 2).number,
-                phase: bytes < 100 ? .fetching : .ready, bytesHere: bytes, bytesAll: 100,
+                phase: bytes < 100 ? .fetching : .ready, storedBytes: bytes, totalBytes: 100,
                 reason: bytes == 5 ? "no link" : "")
             wait = DownloadWait.next(
                 after: wait, status: status, isWithinHours: isOpen, now: hour * 3600)

@@ -30,8 +30,8 @@ import Testing
         Instant(nanoseconds: Int64(seconds) * 1_000_000_000)
     }
 
-    private func count(_ bench: Bench) -> UInt64? {
-        bench.engine.unsent(now: bench.now).map { PendingRecords(sum: $0.values).count }
+    private func count(_ harness: EngineHarness) -> UInt64? {
+        harness.engine.unsent(now: harness.now).map { PendingRecords(sum: $0.values).count }
     }
 
     private func delivered(_ position: UInt64) -> [UInt8] {
@@ -81,26 +81,26 @@ import Testing
     }
 
     @Test func `are confirmed by the centre, which the gateway tells its neighbours`() throws {
-        var bench = Bench(own)
-        let (far, _) = bench.link(centre, dialled: true, wireVersion: 2)
-        let (near, _) = bench.link(neighbour, dialled: true, wireVersion: 2)
-        _ = bench.give(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
-        #expect(count(bench) == 1)
-        #expect(positions(bench.wait(0.2), to: far) == [0])
-        #expect(positions(bench.give(.message(far, delivered(1))), to: near) == [1])
-        #expect(count(bench) == 0)
-        #expect(positions(bench.give(.message(near, delivered(0))), to: near) == [1])
-        #expect(positions(bench.wait(2), to: far).isEmpty)
+        var harness = EngineHarness(own)
+        let (far, _) = harness.link(centre, dialled: true, wireVersion: 2)
+        let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
+        _ = harness.step(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
+        #expect(count(harness) == 1)
+        #expect(positions(harness.wait(0.2), to: far) == [0])
+        #expect(positions(harness.step(.message(far, delivered(1))), to: near) == [1])
+        #expect(count(harness) == 0)
+        #expect(positions(harness.step(.message(near, delivered(0))), to: near) == [1])
+        #expect(positions(harness.wait(2), to: far).isEmpty)
     }
 
     @Test func `are polled at neighbours other than the gateway only when late`() throws {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let others: [Certificate] = [neighbour, mesh.identity("c", site: "s1").certificate]
-        let links = others.map { ($0.node, bench.link($0, dialled: true, wireVersion: 2).0) }
-        _ = bench.give(.committed([write]))
-        let early: [Effect] = bench.wait(1)
-        let gateway: NodeID = bench.engine.membership.gateway
-        let late: [Effect] = bench.wait(1.4)
+        let links = others.map { ($0.node, harness.link($0, dialled: true, wireVersion: 2).0) }
+        _ = harness.step(.committed([write]))
+        let early: [Effect] = harness.wait(1)
+        let gateway: NodeID = harness.engine.membership.gateway
+        let late: [Effect] = harness.wait(1.4)
         for (node, id) in links {
             #expect(positions(early, to: id).isEmpty == (node != gateway))
             #expect(!positions(late, to: id).isEmpty)
@@ -108,47 +108,47 @@ import Testing
     }
 
     @Test func `are polled as soon as a neighbour links after a crash`() {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let stored = StoredDelivery(write.log, confirmed: 2, frontier: 5, age: .seconds(200))
-        _ = bench.give(.recalledDelivery([stored]))
-        _ = bench.wait(0.2)
-        let (near, _) = bench.link(neighbour, dialled: true, wireVersion: 2)
-        #expect(positions(bench.wait(0.2), to: near) == [2])
+        _ = harness.step(.restoredDelivery([stored]))
+        _ = harness.wait(0.2)
+        let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
+        #expect(positions(harness.wait(0.2), to: near) == [2])
     }
 
     @Test func `are not confirmed by a server of another site`() {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let other = mesh.identity("c", site: "s2").certificate
-        let (id, _) = bench.link(other, dialled: true, wireVersion: 2)
+        let (id, _) = harness.link(other, dialled: true, wireVersion: 2)
         let shared = LogName(scope: Scope("menu@all")!, author: write.author)
-        _ = bench.give(.recalledDelivery([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
-        _ = bench.give(.message(id, LinkMessage.delivered([shared: 5]).encoded))
-        #expect(count(bench) == 3)
+        _ = harness.step(.restoredDelivery([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
+        _ = harness.step(.message(id, LinkMessage.delivered([shared: 5]).encoded))
+        #expect(count(harness) == 3)
     }
 
     @Test func `are confirmed only after the centre has stored them`() {
-        var bench = Bench(centre)
-        let (id, _) = bench.link(own, dialled: false, wireVersion: 2)
+        var harness = EngineHarness(centre)
+        let (id, _) = harness.link(own, dialled: false, wireVersion: 2)
         var outcome = IngestOutcome()
         outcome.refusal = .unavailable
-        _ = bench.judge(id, write, outcome)
-        #expect(positions(bench.give(.message(id, delivered(0))), to: id).isEmpty)
+        _ = harness.ingest(id, write, outcome)
+        #expect(positions(harness.step(.message(id, delivered(0))), to: id).isEmpty)
         outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced) = (1, true)
-        _ = bench.judge(id, write, outcome)
-        #expect(positions(bench.give(.message(id, delivered(0))), to: id) == [1])
+        _ = harness.ingest(id, write, outcome)
+        #expect(positions(harness.step(.message(id, delivered(0))), to: id) == [1])
     }
 
     @Test func `are confirmed by a round with a version 1 centre that began after them`() throws {
-        var bench = Bench(own)
-        let (id, _) = bench.link(centre, dialled: false)
-        let earlier = try bench.beginRound(on: id)
-        _ = bench.give(.committed([write]))
-        #expect(positions(bench.wait(1), to: id).isEmpty)
-        bench.finish(earlier, on: id, peerLacks: 0)
-        #expect(count(bench) == 1)
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
-        #expect(count(bench) == 0)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(centre, dialled: false)
+        let earlier = try harness.beginRound(on: id)
+        _ = harness.step(.committed([write]))
+        #expect(positions(harness.wait(1), to: id).isEmpty)
+        harness.finish(earlier, on: id, peerLacks: 0)
+        #expect(count(harness) == 1)
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
+        #expect(count(harness) == 0)
     }
 
     @Test func `are not confirmed by a malformed message`() {
@@ -162,12 +162,13 @@ import Testing
 
     @Test func `travel in a report without changing its format`() throws {
         var content = ServerReport.Content()
-        content.known = [write.scope: 7]
+        content.recordCounts = [write.scope: 7]
         content.unsent = PendingRecords(count: 5, age: .seconds(90))
         let report = ServerReport(
-            key: Bench.key, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1), content)
+            key: EngineHarness.key, mesh: EngineHarness.mesh,
+            version: .init(incarnation: 1, counter: 1), content)
         let decoded = try ServerReport(decoding: report.encoded)
-        #expect(decoded.content == content && decoded.isAuthentic(in: Bench.mesh))
+        #expect(decoded.content == content && decoded.isAuthentic(in: EngineHarness.mesh))
     }
 
     @Test func `do not count as a lag while a busy server keeps reaching its target`() {

@@ -6,7 +6,7 @@ import Testing
 @testable import MeshEngine
 
 /// Ticks five times a second, as a node does.
-private struct DiskBench {
+private struct DiskHarness {
     var watch = DiskWatch()
     var activity = DiskWatch.Activity()
     var now = Instant(nanoseconds: 0)
@@ -25,110 +25,110 @@ private struct DiskBench {
 
 @Suite struct DiskWatchTests {
     @Test func `an idle disk is written twice a minute`() {
-        var bench = DiskBench()
-        bench.run(seconds: 601, probes: .accepted)
-        #expect(bench.probes.count { $0 == .sync } == 20)
-        #expect(bench.watch.condition == .working)
+        var harness = DiskHarness()
+        harness.run(seconds: 601, probes: .accepted)
+        #expect(harness.probes.count { $0 == .sync } == 20)
+        #expect(harness.watch.condition == .working)
     }
 
     @Test(arguments: 0..<5) func `a hang is found within five seconds`(phase: Int) {
-        var bench = DiskBench()
-        bench.run(seconds: 10 + Double(phase) / 5, probes: .accepted)
-        let before = bench.probes.count
-        bench.run(seconds: 3.4, probes: nil)
-        #expect(bench.watch.condition == .working)
-        bench.run(seconds: 1.4, probes: nil)
-        #expect(bench.watch.condition == .stalled)
-        bench.run(seconds: 60, probes: nil)
-        #expect(bench.probes.count == before + 1)
-        #expect(bench.watch.stallDuration >= .seconds(60))
+        var harness = DiskHarness()
+        harness.run(seconds: 10 + Double(phase) / 5, probes: .accepted)
+        let before = harness.probes.count
+        harness.run(seconds: 3.4, probes: nil)
+        #expect(harness.watch.condition == .working)
+        harness.run(seconds: 1.4, probes: nil)
+        #expect(harness.watch.condition == .stalled)
+        harness.run(seconds: 60, probes: nil)
+        #expect(harness.probes.count == before + 1)
+        #expect(harness.watch.stallDuration >= .seconds(60))
     }
 
     @Test func `four slow syncs in a row make a disk slow until one is prompt`() {
-        var bench = DiskBench()
-        bench.run(seconds: 30, probes: .accepted)
+        var harness = DiskHarness()
+        harness.run(seconds: 30, probes: .accepted)
         for _ in 0..<4 {
-            #expect(bench.watch.slowSync == nil)
-            bench.run(seconds: 3.2, probes: nil)
-            bench.watch.probeFinished(.accepted)
+            #expect(harness.watch.slowSync == nil)
+            harness.run(seconds: 3.2, probes: nil)
+            harness.watch.probeFinished(.accepted)
         }
-        #expect(bench.watch.slowSync == .seconds(3))
-        #expect(bench.watch.condition == .working)
-        bench.run(seconds: 1, probes: .accepted)
-        #expect(bench.watch.slowSync == nil)
+        #expect(harness.watch.slowSync == .seconds(3))
+        #expect(harness.watch.condition == .working)
+        harness.run(seconds: 1, probes: .accepted)
+        #expect(harness.watch.slowSync == nil)
     }
 
     @Test func `a paused or starved process does not blame its disk`() {
-        var bench = DiskBench()
-        bench.activity.isWriting = true
-        bench.run(seconds: 0.2, probes: nil)
+        var harness = DiskHarness()
+        harness.activity.isWriting = true
+        harness.run(seconds: 0.2, probes: nil)
         for _ in 0..<5 {
-            bench.now = bench.now.advanced(by: .seconds(3600))
-            bench.run(seconds: 0.2, probes: nil)
+            harness.now = harness.now.advanced(by: .seconds(3600))
+            harness.run(seconds: 0.2, probes: nil)
         }
-        #expect(bench.watch.condition == .working)
+        #expect(harness.watch.condition == .working)
     }
 
     @Test func `a long job that makes progress excuses a late probe`() {
-        var bench = DiskBench()
-        bench.activity.isWriting = true
+        var harness = DiskHarness()
+        harness.activity.isWriting = true
         for _ in 0..<100 {
-            bench.activity.completedWrites += 1
-            bench.run(seconds: 3, probes: nil)
+            harness.activity.completedWrites += 1
+            harness.run(seconds: 3, probes: nil)
         }
-        #expect(bench.watch.condition == .working)
+        #expect(harness.watch.condition == .working)
     }
 
     @Test func `one write that never returns is a stall although probes succeed`() {
-        var bench = DiskBench()
-        bench.activity.isWriting = true
-        bench.run(seconds: 19, probes: .accepted)
-        #expect(bench.watch.condition == .working)
-        #expect(bench.probes.allSatisfy { $0 == .sync })
-        bench.run(seconds: 5, probes: .accepted)
-        #expect(bench.watch.condition == .stalled)
-        (bench.activity.isWriting, bench.activity.completedWrites) = (false, 1)
-        bench.run(seconds: 1.2, probes: .accepted)
-        #expect(bench.watch.condition == .working)
+        var harness = DiskHarness()
+        harness.activity.isWriting = true
+        harness.run(seconds: 19, probes: .accepted)
+        #expect(harness.watch.condition == .working)
+        #expect(harness.probes.allSatisfy { $0 == .sync })
+        harness.run(seconds: 5, probes: .accepted)
+        #expect(harness.watch.condition == .stalled)
+        (harness.activity.isWriting, harness.activity.completedWrites) = (false, 1)
+        harness.run(seconds: 1.2, probes: .accepted)
+        #expect(harness.watch.condition == .working)
     }
 
     @Test func `only a prompt sync ends a stall`() {
-        var bench = DiskBench()
+        var harness = DiskHarness()
         for _ in 0..<3 {
-            bench.run(seconds: 10, probes: nil)
-            bench.watch.probeFinished(.accepted)
-            #expect(bench.watch.condition == .stalled)
+            harness.run(seconds: 10, probes: nil)
+            harness.watch.probeFinished(.accepted)
+            #expect(harness.watch.condition == .stalled)
         }
-        bench.run(seconds: 0.2, probes: .accepted)
-        #expect(bench.watch.condition == .working)
-        #expect(bench.watch.stallDuration == .zero && !bench.watch.needsRestart)
+        harness.run(seconds: 0.2, probes: .accepted)
+        #expect(harness.watch.condition == .working)
+        #expect(harness.watch.stallDuration == .zero && !harness.watch.needsRestart)
     }
 
     @Test(arguments: [DiskWatch.Outcome.refused, .noInodes])
     func `a refusal lasts until a new process could write`(refusal: DiskWatch.Outcome) {
-        var bench = DiskBench()
-        bench.run(seconds: 5, probes: refusal)
-        bench.run(seconds: 5, probes: .inconclusive)
-        #expect(bench.watch.condition == (refusal == .refused ? .readOnly : .working))
-        #expect(!bench.watch.needsRestart)
-        bench.run(seconds: 1, probes: .accepted)
-        #expect(bench.probes.last == .reopen && bench.watch.needsRestart)
+        var harness = DiskHarness()
+        harness.run(seconds: 5, probes: refusal)
+        harness.run(seconds: 5, probes: .inconclusive)
+        #expect(harness.watch.condition == (refusal == .refused ? .readOnly : .working))
+        #expect(!harness.watch.needsRestart)
+        harness.run(seconds: 1, probes: .accepted)
+        #expect(harness.probes.last == .reopen && harness.watch.needsRestart)
     }
 
     @Test func `a lack of descriptors is no fault of the disk`() {
-        var bench = DiskBench()
-        bench.run(seconds: 60, probes: .inconclusive)
-        #expect(bench.watch.condition == .working && !bench.watch.needsRestart)
+        var harness = DiskHarness()
+        harness.run(seconds: 60, probes: .inconclusive)
+        #expect(harness.watch.condition == .working && !harness.watch.needsRestart)
     }
 
     @Test func `a disk that is full on and off has one episode`() {
-        var bench = DiskBench()
+        var harness = DiskHarness()
         for second in 0..<10 {
-            bench.activity.isFull = second.isMultiple(of: 2)
-            bench.run(seconds: 1, probes: .accepted)
-            #expect(bench.watch.isFull)
+            harness.activity.isFull = second.isMultiple(of: 2)
+            harness.run(seconds: 1, probes: .accepted)
+            #expect(harness.watch.isFull)
         }
-        bench.run(seconds: 3, probes: .accepted)
-        #expect(!bench.watch.isFull)
+        harness.run(seconds: 3, probes: .accepted)
+        #expect(!harness.watch.isFull)
     }
 }

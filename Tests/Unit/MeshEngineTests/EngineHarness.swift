@@ -12,7 +12,7 @@ import Testing
 
 /// Drives one engine in virtual time. The test plays the network and the store: it supplies the
 /// inputs and inspects the effects.
-struct Bench {
+struct EngineHarness {
     var engine: Engine
     var now = Instant(nanoseconds: 0)
     private var nextLink: UInt64 = 1
@@ -32,7 +32,7 @@ struct Bench {
             own: own, membership: membership, seeds: seeds, limits: limits, seed: 1, now: now)
     }
 
-    mutating func give(_ input: Input) -> [Effect] { engine.step(input, at: now) }
+    mutating func step(_ input: Input) -> [Effect] { engine.step(input, at: now) }
 
     mutating func link(
         _ peer: Certificate, dialled: Bool, host: String = "h", wireVersion: UInt8 = 1
@@ -43,43 +43,43 @@ struct Bench {
             certificate: peer, version: "9", salt: Salt([1]), wireVersion: wireVersion)
         let origin = LinkOrigin(
             remote: "\(host):7374", dialled: dialled ? Address("\(host):7374") : nil,
-            isLocal: true, isHere: host == "h", host: host,
+            isLocal: true, isOnDiscoveryLAN: host == "h", host: host,
             datagramKey: TestMesh.bytes(6, 6))
-        return (id, give(.linkUp(id, machine, origin)))
+        return (id, step(.linkUp(id, machine, origin)))
     }
 
     /// Delivers a peer's commits, and responds with `outcome` in place of the store.
-    mutating func judge(
+    mutating func ingest(
         _ id: LinkID, _ message: CommitsMessage, _ outcome: IngestOutcome
     ) -> [Effect] {
         let bytes = LinkMessage.commits(message.encoded).encoded
-        guard let ticket = give(.message(id, bytes)).ingested.first else { return [] }
-        return give(.ingested(id, ticket, outcome))
+        guard let ticket = step(.message(id, bytes)).ingested.first else { return [] }
+        return step(.ingested(id, ticket, outcome))
     }
 
     /// The peer, which has dialled, begins an anti-entropy round.
     mutating func beginRound(on id: LinkID) throws -> SyncSession {
         let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
         return try #require(
-            give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
+            step(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
     }
 
     /// Responds to a turn in place of the store. A count of zero means that both ends are in sync.
     mutating func finish(_ session: SyncSession, on id: LinkID, peerLacks count: UInt64) {
         var outcome = SyncSession.Outcome()
-        (outcome.theyLack, outcome.isInStep) = (count, count == 0)
+        (outcome.theyLack, outcome.isInSync) = (count, count == 0)
         if count > 0 {
             outcome.reply = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)])
         }
-        _ = give(.compared(id, session, .outcome(outcome)))
+        _ = step(.compared(id, session, .outcome(outcome)))
     }
 
     /// Advances the time and counts the dials. Each reaches `peer`, whose link closes at once.
-    mutating func dials(_ peer: Certificate, seconds: Int) -> Int {
+    mutating func countDials(_ peer: Certificate, seconds: Int) -> Int {
         (0..<seconds).count { _ in
             guard wait(1).dialled == ["h:7374"] else { return false }
             let (id, _) = link(peer, dialled: true)
-            _ = give(.linkDown(id, reason: .transport("closed")))
+            _ = step(.linkDown(id, reason: .transport("closed")))
             return true
         }
     }
@@ -88,7 +88,7 @@ struct Bench {
         var effects: [Effect] = []
         for _ in 0..<Int(seconds * 5) {
             now = now.advanced(by: .milliseconds(200))
-            effects += give(.tick(wall: 1_700_000_000_000))
+            effects += step(.tick(wall: 1_700_000_000_000))
         }
         return effects
     }
@@ -104,7 +104,7 @@ extension [Effect] {
     var dialled: [Address] {
         compactMap { if case .dial(let address, _) = $0 { address } else { nil } }
     }
-    var comparisons: Int {
+    var syncTurns: Int {
         count { if case .store(.compare) = $0 { true } else { false } }
     }
     var session: SyncSession? {
@@ -127,7 +127,8 @@ extension TestMesh {
             body: [UInt8](repeating: 0, count: bytes))
         let commit = Commit(
             signing: [record.encoded], ids: [Record.id(of: record.encoded, in: root.meshID)],
-            scope: scope, author: Author(node: author.node, life: Life(1)), first: 1,
+            scope: scope, author: Author(node: author.node, generation: WriterGeneration(1)),
+            first: 1,
             previous: .zero, policy: .builtIn,
             key: TestMesh.key(1, 1), mesh: root.meshID)
         return CommitsMessage(

@@ -28,16 +28,16 @@ import Testing
     }
 
     @Test func `starts anti-entropy at once only on a link that it dialled`() {
-        var bench = Bench(own)
-        #expect(bench.link(peer, dialled: true).1.comparisons == 1)
-        #expect(bench.link(third, dialled: false).1.comparisons == 0)
+        var harness = EngineHarness(own)
+        #expect(harness.link(peer, dialled: true).1.syncTurns == 1)
+        #expect(harness.link(third, dialled: false).1.syncTurns == 0)
     }
 
     @Test func `resolves duplicate links in favour of the one that the lower node dialled`() {
         let (lower, higher) = own.node < peer.node ? (own, peer) : (peer, own)
         for order in [[true, false], [false, true]] {
-            var low = Bench(lower)
-            var high = Bench(higher)
+            var low = EngineHarness(lower)
+            var high = EngineHarness(higher)
             var survivors: [Bool] = []
             var lowClosed: [LinkID] = []
             var highClosed: [LinkID] = []
@@ -53,279 +53,278 @@ import Testing
     }
 
     @Test func `closes a link that falls silent and not one that answers`() {
-        var bench = Bench(own)
-        let (quiet, _) = bench.link(peer, dialled: true)
-        let (alive, _) = bench.link(third, dialled: false)
+        var harness = EngineHarness(own)
+        let (quiet, _) = harness.link(peer, dialled: true)
+        let (alive, _) = harness.link(third, dialled: false)
         var closed: [LinkID] = []
         for _ in 0..<100 {
-            let effects = bench.wait(1)
+            let effects = harness.wait(1)
             closed += effects.closed
             for (id, message) in effects.sent where id == alive {
                 if case .ping(let number) = message {
-                    _ = bench.give(.message(alive, LinkMessage.pong(number).encoded))
+                    _ = harness.step(.message(alive, LinkMessage.pong(number).encoded))
                 }
             }
         }
         #expect(Set(closed) == [quiet])
-        #expect(bench.engine.peers.first { $0.certificate == third }?.roundTrip != nil)
+        #expect(harness.engine.peers.first { $0.certificate == third }?.roundTrip != nil)
     }
 
     @Test func `closes a dead link despite repeated network changes, and dials the new address`() {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "new:7374"))
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: true)
+        _ = harness.step(.beaconReceived(peer.node, Incarnation(1), address: "new:7374"))
         var effects: [Effect] = []
         for _ in 0..<35 {
-            effects += bench.give(.networkChanged)
-            let soon = bench.wait(0.2)
+            effects += harness.step(.networkChanged)
+            let soon = harness.wait(0.2)
             effects += soon
             for id in soon.closed {
-                effects += bench.give(.linkDown(id, reason: .transport("closed here")))
+                effects += harness.step(.linkDown(id, reason: .transport("closed here")))
             }
         }
         #expect(effects.closed == [id])
         #expect(effects.dialled == ["new:7374"])
     }
 
-    @Test func `redials a disconnected peer only at its latest beacon addresses`()
-    {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: true)
+    @Test func `redials a disconnected peer only at its latest beacon addresses`() {
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: true)
         for index in 0..<10 {
-            _ = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h\(index):7374"))
+            _ = harness.step(.beaconReceived(peer.node, Incarnation(1), address: "h\(index):7374"))
         }
-        let ended = bench.give(.linkDown(id, reason: .transport("closed"))) + bench.wait(2)
-        let most = EngineLimits().beaconsHeard
-        #expect(Set(ended.dialled) == Set((10 - most..<10).map { "h\($0):7374" }))
+        let ended = harness.step(.linkDown(id, reason: .transport("closed"))) + harness.wait(2)
+        let limit = EngineLimits().beaconAddresses
+        #expect(Set(ended.dialled) == Set((10 - limit..<10).map { "h\($0):7374" }))
     }
 
     @Test func `closes a link on a malformed, unsolicited or out-of-order message`() {
         for bytes in [
             [201],
-            LinkMessage.syncAnswer(SyncTurn([.inStep([UInt8](repeating: 0, count: 16))]).encoded)
+            LinkMessage.syncAnswer(SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
                 .encoded,
-            LinkMessage.syncTurn(SyncTurn([.inStep([UInt8](repeating: 0, count: 16))]).encoded)
+            LinkMessage.syncTurn(SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
                 .encoded,
             LinkMessage.commits([1, 2]).encoded,
         ] {
-            var bench = Bench(own)
-            let (id, _) = bench.link(peer, dialled: false)
-            #expect(bench.give(.message(id, bytes)).closed == [id])
+            var harness = EngineHarness(own)
+            let (id, _) = harness.link(peer, dialled: false)
+            #expect(harness.step(.message(id, bytes)).closed == [id])
         }
     }
 
     @Test func `ignores an optional message of a later version`() {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: false)
-        #expect(bench.give(.message(id, [200, 1, 2])).closed.isEmpty)
-        #expect(bench.engine.counters[.messageUnknown] == 1)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: false)
+        #expect(harness.step(.message(id, [200, 1, 2])).closed.isEmpty)
+        #expect(harness.engine.counters[.messageUnknown] == 1)
     }
 
     @Test
     func `closes the link of a peer whose records fail their signatures three times a minute`()
         throws
     {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: false)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: false)
         let ticket = try #require(
-            bench.give(.message(id, LinkMessage.commits(try mesh.message(peer).encoded).encoded))
+            harness.step(.message(id, LinkMessage.commits(try mesh.message(peer).encoded).encoded))
                 .ingested.first)
         var bad = IngestOutcome()
         bad.refusal = .badSignature
-        #expect(bench.give(.ingested(id, ticket, bad)).closed.isEmpty)
+        #expect(harness.step(.ingested(id, ticket, bad)).closed.isEmpty)
         let more = try mesh.message(peer)
-        #expect(bench.judge(id, more, bad).closed.isEmpty)
-        #expect(bench.judge(id, more, bad).closed == [id])
+        #expect(harness.ingest(id, more, bad).closed.isEmpty)
+        #expect(harness.ingest(id, more, bad).closed == [id])
     }
 
     @Test
     func `pushes its own commits to all readers, and relays others between sites`()
         throws
     {
-        var bench = Bench(own)
-        let (neighbour, _) = bench.link(peer, dialled: false)
-        let (centre, _) = bench.link(third, dialled: false)
-        let told = bench.give(.committed([try mesh.message(own)])).sent.map(\.id)
-        #expect(Set(told) == [neighbour, centre])
+        var harness = EngineHarness(own)
+        let (neighbour, _) = harness.link(peer, dialled: false)
+        let (centre, _) = harness.link(third, dialled: false)
+        let notified = harness.step(.committed([try mesh.message(own)])).sent.map(\.id)
+        #expect(Set(notified) == [neighbour, centre])
         // This node is the gateway, so it relays a neighbour's commit to the centre.
         var stored = IngestOutcome()
         stored.stored = 1
         stored.authorSite = "s1"
         stored.frontier = 1
         let own = try mesh.message(peer)
-        #expect(bench.judge(neighbour, own, stored).sent.contains { $0.id == centre })
+        #expect(harness.ingest(neighbour, own, stored).sent.contains { $0.id == centre })
         // The same commit from the centre is not echoed back.
-        let echo = bench.judge(centre, own, stored).sent
+        let echo = harness.ingest(centre, own, stored).sent
         #expect(!echo.contains { if case .commits = $0.message { $0.id == centre } else { false } })
         // The centre's own commit is relayed to the neighbour.
         stored.authorSite = "hq"
-        let news = try mesh.message(third)
-        #expect(bench.judge(centre, news, stored).sent.contains { $0.id == neighbour })
+        let centreCommit = try mesh.message(third)
+        #expect(harness.ingest(centre, centreCommit, stored).sent.contains { $0.id == neighbour })
     }
 
     @Test func `stops pushing commits when the flow-control window is full`() throws {
         var limits = EngineLimits()
         limits.bytesInFlight = 100_000
-        var bench = Bench(own, limits: limits)
-        let (id, _) = bench.link(peer, dialled: false)
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
+        var harness = EngineHarness(own, limits: limits)
+        let (id, _) = harness.link(peer, dialled: false)
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
         let big = try mesh.message(own, bytes: 60_000)
         var sent = 0
-        for _ in 0..<10 { sent += bench.give(.committed([big])).sent.count }
+        for _ in 0..<10 { sent += harness.step(.committed([big])).sent.count }
         #expect(sent == 2)
-        #expect(bench.engine.counters[.pushOverLimit] == 8)
-        #expect(bench.engine.peers.first?.recordsInFlight == 2)
+        #expect(harness.engine.counters[.pushOverLimit] == 8)
+        #expect(harness.engine.peers.first?.recordsInFlight == 2)
         #expect(
-            bench.engine.allExchanges[peer.node]?.behind == 8, "the next round delivers them")
-        _ = bench.give(.message(id, LinkMessage.credit(200_000).encoded))
-        #expect(bench.engine.peers.first?.recordsInFlight == 0)
-        #expect(bench.give(.committed([big])).sent.count == 1)
+            harness.engine.syncStates[peer.node]?.behind == 8, "the next round delivers them")
+        _ = harness.step(.message(id, LinkMessage.credit(200_000).encoded))
+        #expect(harness.engine.peers.first?.recordsInFlight == 0)
+        #expect(harness.step(.committed([big])).sent.count == 1)
     }
 
     @Test func `backs off anti-entropy with a peer that never gets in sync`() {
-        var bench = Bench(own)
-        let (id, first) = bench.link(peer, dialled: true)
-        var comparisons = 0
+        var harness = EngineHarness(own)
+        let (id, first) = harness.link(peer, dialled: true)
+        var syncTurns = 0
         var effects = first
         for _ in 0..<3600 {
-            for effect in effects + bench.wait(1) {
+            for effect in effects + harness.wait(1) {
                 switch effect {
                 case .send(_, .ping(let number)):
-                    _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+                    _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
                 case .store(.compare(_, let session, _)):
-                    comparisons += 1
-                    _ = bench.give(.compared(id, session, .outcome(SyncSession.Outcome())))
-                    _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+                    syncTurns += 1
+                    _ = harness.step(.compared(id, session, .outcome(SyncSession.Outcome())))
+                    _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
                 default: break
                 }
             }
             effects = []
         }
-        #expect((4...16).contains(comparisons))
+        #expect((4...16).contains(syncTurns))
     }
 
     @Test func `abandons a round to which the peer never responds, and begins another`() {
-        var bench = Bench(own)
-        let (id, first) = bench.link(peer, dialled: true)
+        var harness = EngineHarness(own)
+        let (id, first) = harness.link(peer, dialled: true)
         guard let session = first.session else {
             Issue.record("no round began")
             return
         }
-        var asked = SyncSession.Outcome()
-        asked.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        _ = bench.give(.compared(id, session, .outcome(asked)))
-        var comparisons = 0
+        var firstTurn = SyncSession.Outcome()
+        firstTurn.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        _ = harness.step(.compared(id, session, .outcome(firstTurn)))
+        var syncTurns = 0
         for _ in 0..<120 {
-            for effect in bench.wait(1) {
+            for effect in harness.wait(1) {
                 if case .send(_, .ping(let number)) = effect {
-                    _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+                    _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
                 }
-                if case .store(.compare) = effect { comparisons += 1 }
+                if case .store(.compare) = effect { syncTurns += 1 }
             }
         }
-        #expect(comparisons >= 1)
-        #expect(bench.engine.counters[.syncUnanswered] == 1)
+        #expect(syncTurns >= 1)
+        #expect(harness.engine.counters[.syncUnanswered] == 1)
     }
 
     @Test func `tolerates one late response to an abandoned round`() {
-        var bench = Bench(own)
-        let (id, first) = bench.link(peer, dialled: true)
+        var harness = EngineHarness(own)
+        let (id, first) = harness.link(peer, dialled: true)
         guard let session = first.session else {
             Issue.record("no round began")
             return
         }
-        var asked = SyncSession.Outcome()
-        asked.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        _ = bench.give(.compared(id, session, .outcome(asked)))
+        var firstTurn = SyncSession.Outcome()
+        firstTurn.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        _ = harness.step(.compared(id, session, .outcome(firstTurn)))
         for _ in 0..<31 {
-            for (_, message) in bench.wait(1).sent {
+            for (_, message) in harness.wait(1).sent {
                 guard case .ping(let number) = message else { continue }
-                _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+                _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
             }
         }
-        #expect(bench.engine.counters[.syncUnanswered] == 1)
+        #expect(harness.engine.counters[.syncUnanswered] == 1)
         let late = LinkMessage.syncAnswer(
-            SyncTurn([.inStep([UInt8](repeating: 0, count: 16))]).encoded
+            SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded
         ).encoded
-        #expect(bench.give(.message(id, late)).closed.isEmpty)
-        #expect(bench.engine.counters[.syncLate] == 1)
-        #expect(bench.give(.message(id, late)).closed == [id])
+        #expect(harness.step(.message(id, late)).closed.isEmpty)
+        #expect(harness.engine.counters[.syncLate] == 1)
+        #expect(harness.step(.message(id, late)).closed == [id])
     }
 
     @Test func `closes the link of a peer that sends more than it has credit for`() throws {
         var limits = EngineLimits()
         limits.bytesInFlight = 100_000
-        var bench = Bench(own, limits: limits)
-        let (id, _) = bench.link(peer, dialled: false)
+        var harness = EngineHarness(own, limits: limits)
+        let (id, _) = harness.link(peer, dialled: false)
         let bytes = LinkMessage.commits(try mesh.message(peer, bytes: 50_000).encoded).encoded
         var closed: [LinkID] = []
-        for _ in 0..<4 { closed += bench.give(.message(id, bytes)).closed }
+        for _ in 0..<4 { closed += harness.step(.message(id, bytes)).closed }
         #expect(closed == [id])
-        #expect(bench.engine.counters[.commitsOverCredit] == 1)
+        #expect(harness.engine.counters[.commitsOverCredit] == 1)
     }
 
     @Test func `closes its WAN link only once the gateway has one`() {
-        var bench = Bench(own)
-        let (far, _) = bench.link(third, dialled: true)
-        let (near, _) = bench.link(peer, dialled: false)
-        #expect(bench.wait(1).closed.isEmpty)
-        for (wan, expected) in [(Presence.WAN.untried, []), (.linked, [far])]
+        var harness = EngineHarness(own)
+        let (uplink, _) = harness.link(third, dialled: true)
+        let (local, _) = harness.link(peer, dialled: false)
+        #expect(harness.wait(1).closed.isEmpty)
+        for (wan, expected) in [(Presence.WAN.untried, []), (.linked, [uplink])]
             as [(Presence.WAN, [LinkID])]
         {
             // The neighbour has the higher gateway priority.
             let presence = Presence(
-                key: peerKey, mesh: Bench.mesh,
+                key: peerKey, mesh: EngineHarness.mesh,
                 version: .init(incarnation: 1, counter: UInt64(wan.rawValue)), status: .alive,
                 wan: wan, priority: 9, port: 7374)
             var writer = WireWriter()
             Rumour.encode([.presence(presence, address: nil)], to: &writer)
-            _ = bench.give(.message(near, LinkMessage.rumours(writer.bytes).encoded))
-            #expect(Array(Set(bench.wait(1).closed)) == expected)
+            _ = harness.step(.message(local, LinkMessage.rumours(writer.bytes).encoded))
+            #expect(Array(Set(harness.wait(1).closed)) == expected)
         }
     }
 
     @Test func `starts no round on a WAN link if the gateway has its own`() {
-        var bench = Bench(own)
-        let (near, _) = bench.link(peer, dialled: false)
+        var harness = EngineHarness(own)
+        let (local, _) = harness.link(peer, dialled: false)
         let presence = Presence(
-            key: peerKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
+            key: peerKey, mesh: EngineHarness.mesh, version: .init(incarnation: 1, counter: 1),
             status: .alive, wan: .linked, priority: 9, port: 7374)
         var writer = WireWriter()
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
-        _ = bench.give(.message(near, LinkMessage.rumours(writer.bytes).encoded))
-        let (far, effects) = bench.link(third, dialled: true)
-        #expect(effects.comparisons == 0)
-        let later = bench.wait(0.2)
-        #expect(later.closed == [far])
-        #expect(later.comparisons == 0)
+        _ = harness.step(.message(local, LinkMessage.rumours(writer.bytes).encoded))
+        let (uplink, effects) = harness.link(third, dialled: true)
+        #expect(effects.syncTurns == 0)
+        let later = harness.wait(0.2)
+        #expect(later.closed == [uplink])
+        #expect(later.syncTurns == 0)
     }
 
     @Test func `tells its neighbours at once that it has a link with another site`() {
-        var bench = Bench(own)
-        let (near, _) = bench.link(peer, dialled: false)
-        let (_, effects) = bench.link(third, dialled: true)
-        let told = effects.sent.contains { id, message in
-            guard id == near, case .rumours(let bytes) = message else { return false }
+        var harness = EngineHarness(own)
+        let (local, _) = harness.link(peer, dialled: false)
+        let (_, effects) = harness.link(third, dialled: true)
+        let notified = effects.sent.contains { id, message in
+            guard id == local, case .rumours(let bytes) = message else { return false }
             var reader = WireReader(bytes)
             return (try? Rumour.decode(from: &reader))?.contains { rumour in
-                if case .presence(let one, _) = rumour {
-                    one.node == Bench.key.publicKey.node && one.wan == .linked
+                if case .presence(let presence, _) = rumour {
+                    presence.node == EngineHarness.key.publicKey.node && presence.wan == .linked
                 } else {
                     false
                 }
             } == true
         }
-        #expect(told)
-        #expect(effects.comparisons == 1)
+        #expect(notified)
+        #expect(effects.syncTurns == 1)
     }
 
     @Test(arguments: [("s1", true), ("s1", false), ("hq", true)])
     func `backfills only its own log, and only to a neighbour`(site: String, isOwn: Bool) throws {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let peer = mesh.identity("other", site: site, central: site == "hq").certificate
-        let (id, _) = bench.link(peer, dialled: false)
+        let (id, _) = harness.link(peer, dialled: false)
         let log = try mesh.message(isOwn ? own : peer).log
-        let effects = bench.give(.message(id, LinkMessage.backfill(log, 3...70).encoded))
+        let effects = harness.step(.message(id, LinkMessage.backfill(log, 3...70).encoded))
         let reads = effects.compactMap {
             if case .store(.readStream(_, let request)) = $0 { request } else { nil }
         }
@@ -334,9 +333,9 @@ import Testing
     }
 
     @Test func `sends nothing of a scope that the peer may not read`() throws {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let other = mesh.identity("other", site: "s2").certificate
-        let (id, _) = bench.link(other, dialled: false)
+        let (id, _) = harness.link(other, dialled: false)
         let message = try mesh.message(other)
         var outcome = IngestOutcome()
         let author = message.author
@@ -344,7 +343,7 @@ import Testing
             .tail(Scope("prices@site/s1")!, author, after: 0),
             .tail(Scope("menu@all")!, author, after: 0),
         ]
-        let reads = bench.judge(id, message, outcome).compactMap { effect in
+        let reads = harness.ingest(id, message, outcome).compactMap { effect in
             if case .store(.readStream(_, let request)) = effect {
                 request.scope?.description
             } else {
@@ -352,43 +351,44 @@ import Testing
             }
         }
         #expect(reads == ["menu@all"])
-        #expect(bench.engine.counters[.streamNotGranted] == 1)
+        #expect(harness.engine.counters[.streamNotGranted] == 1)
     }
 
     @Test func `verifies one certificate more than it asked for, and no other`() {
-        var bench = Bench(own)
-        let (id, first) = bench.link(peer, dialled: false)
-        func kept(_ effects: [Effect]) -> Int {
+        var harness = EngineHarness(own)
+        let (id, first) = harness.link(peer, dialled: false)
+        func saves(_ effects: [Effect]) -> Int {
             effects.count { if case .store(.saveCertificate) = $0 { true } else { false } }
         }
-        #expect(kept(first) == 1)
-        _ = bench.give(.certificate(id, peer))
-        let unasked = LinkMessage.certificate(third.encoded).encoded
+        #expect(saves(first) == 1)
+        _ = harness.step(.certificate(id, peer))
+        let unsolicited = LinkMessage.certificate(third.encoded).encoded
         // The extra certificate may prove that another server has used this server's ticket.
-        #expect(kept(bench.give(.message(id, unasked))) == 1)
-        _ = bench.give(.certificate(id, third))
-        #expect(kept(bench.give(.message(id, unasked))) == 0)
-        #expect(bench.engine.counters[.certificateUnasked] == 1)
+        #expect(saves(harness.step(.message(id, unsolicited))) == 1)
+        _ = harness.step(.certificate(id, third))
+        #expect(saves(harness.step(.message(id, unsolicited))) == 0)
+        #expect(harness.engine.counters[.certificateUnasked] == 1)
     }
 
     @Test func `does not dial a privileged port that a beacon advertises`() {
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         #expect(
-            bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h:22")).dialled.isEmpty)
-        #expect(bench.wait(5).dialled.isEmpty)
-        #expect(bench.engine.counters[.beaconPortRefused] == 1)
-        let heard = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h:7374"))
-        #expect((heard + bench.wait(5)).dialled == ["h:7374"])
+            harness.step(.beaconReceived(peer.node, Incarnation(1), address: "h:22")).dialled
+                .isEmpty)
+        #expect(harness.wait(5).dialled.isEmpty)
+        #expect(harness.engine.counters[.beaconPortRefused] == 1)
+        let effects = harness.step(.beaconReceived(peer.node, Incarnation(1), address: "h:7374"))
+        #expect((effects + harness.wait(5)).dialled == ["h:7374"])
     }
 
     @Test func `gives the same effects for the same seed and inputs`() throws {
         func trace() throws -> [String] {
-            var bench = Bench(own)
-            let (id, first) = bench.link(peer, dialled: true)
+            var harness = EngineHarness(own)
+            let (id, first) = harness.link(peer, dialled: true)
             var effects = first
             for _ in 0..<50 {
-                effects += bench.wait(1)
-                effects += bench.give(.message(id, LinkMessage.ping(3).encoded))
+                effects += harness.wait(1)
+                effects += harness.step(.message(id, LinkMessage.ping(3).encoded))
             }
             return effects.compactMap { if case .store(.compare) = $0 { nil } else { "\($0)" } }
         }

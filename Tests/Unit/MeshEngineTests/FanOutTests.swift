@@ -14,7 +14,7 @@ import Testing
 
     init() throws { mesh = try TestMesh() }
 
-    private func crowd(_ count: Int) -> [Certificate] {
+    private func makePeers(_ count: Int) -> [Certificate] {
         (0..<count).map { mesh.identity("n\($0)", site: "x\($0)").certificate }
     }
 
@@ -27,23 +27,24 @@ import Testing
     @Test func `is a share of one budget for all links`() {
         let limits = EngineLimits()
         for count in [1, 2, 31, 32, 33, 100, 1000, 2000, 2048] {
-            let part = limits.part(ofLinks: count)
-            #expect(part * count <= limits.bytesInFlightAll)
-            #expect(part >= limits.bytesInFlightLeast && part <= limits.bytesInFlight)
+            let share = limits.share(amongLinks: count)
+            #expect(share * count <= limits.bytesInFlightTotal)
+            #expect(share >= limits.bytesInFlightMin && share <= limits.bytesInFlight)
         }
-        #expect(limits.part(ofLinks: 32) == 4 << 20)
-        #expect(limits.part(ofLinks: 33) == 2 << 20)
-        #expect(limits.part(ofLinks: 2048) == 64 << 10)
+        #expect(limits.share(amongLinks: 32) == 4 << 20)
+        #expect(limits.share(amongLinks: 33) == 2 << 20)
+        #expect(limits.share(amongLinks: 2048) == 64 << 10)
     }
 
     @Test func `is advertised to all peers when it changes, and otherwise only to a new one`() {
         var limits = EngineLimits()
-        (limits.bytesInFlight, limits.bytesInFlightAll) = (400_000, 1_000_000)
-        var bench = Bench(mesh.identity("centre", central: true).certificate, limits: limits)
-        let peers = crowd(5)
+        (limits.bytesInFlight, limits.bytesInFlightTotal) = (400_000, 1_000_000)
+        var harness = EngineHarness(
+            mesh.identity("centre", central: true).certificate, limits: limits)
+        let peers = makePeers(5)
         var ids: [LinkID] = []
         for (index, peer) in peers.enumerated() {
-            let (id, effects) = bench.link(peer, dialled: false)
+            let (id, effects) = harness.link(peer, dialled: false)
             ids.append(id)
             switch index {
             case 0, 1: #expect(windows(effects).isEmpty)
@@ -51,27 +52,27 @@ import Testing
             default: #expect(windows(effects) == [id: 200_000])
             }
         }
-        _ = bench.give(.linkDown(ids[4], reason: .transport("gone")))
-        _ = bench.give(.linkDown(ids[3], reason: .transport("gone")))
-        let effects = bench.give(.linkDown(ids[2], reason: .transport("gone")))
+        _ = harness.step(.linkDown(ids[4], reason: .transport("gone")))
+        _ = harness.step(.linkDown(ids[3], reason: .transport("gone")))
+        let effects = harness.step(.linkDown(ids[2], reason: .transport("gone")))
         #expect(windows(effects) == [ids[0]: 400_000, ids[1]: 400_000])
     }
 
     @Test func `is the smaller of the two ends' windows`() throws {
         let own = mesh.identity("centre", central: true).certificate
-        var bench = Bench(own)
-        let (id, _) = bench.link(crowd(1)[0], dialled: false)
-        _ = bench.give(.message(id, LinkMessage.window(50_000).encoded))
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(makePeers(1)[0], dialled: false)
+        _ = harness.step(.message(id, LinkMessage.window(50_000).encoded))
         let big = try mesh.message(own, in: Scope("menu@all")!, bytes: 40_000)
         var sent = 0
         for _ in 0..<5 {
-            sent += bench.give(.committed([big])).sent.count {
+            sent += harness.step(.committed([big])).sent.count {
                 if case .commits = $0.message { true } else { false }
             }
         }
         #expect(sent == 2)
-        _ = bench.give(.message(id, LinkMessage.window(.max).encoded))
-        #expect(bench.give(.committed([big])).sent.count == 1)
+        _ = harness.step(.message(id, LinkMessage.window(.max).encoded))
+        #expect(harness.step(.committed([big])).sent.count == 1)
     }
 }
 
@@ -82,7 +83,7 @@ import Testing
 
     @Test func `pushes a site's commit to exactly the links that may read it`() throws {
         let own = mesh.identity("centre", site: "hq", central: true).certificate
-        var bench = Bench(own)
+        var harness = EngineHarness(own)
         let auditor = Grant.edge(site: "s3", groups: []) + [Grant(.read, audience: .site("s1"))]
         let peers = [
             mesh.identity("a", site: "s1"), mesh.identity("b", site: "s2"),
@@ -90,16 +91,16 @@ import Testing
             mesh.identity("d", site: "s4", grants: [Grant(.read, namespace: "prices")]),
             mesh.identity("e", site: "hq2", central: true),
         ].map(\.certificate)
-        var ids = peers.map { bench.link($0, dialled: false).0 }
+        var ids = peers.map { harness.link($0, dialled: false).0 }
         let message = try mesh.message(own)
         func receivers() -> [LinkID] {
-            bench.give(.committed([message])).sent.compactMap {
+            harness.step(.committed([message])).sent.compactMap {
                 if case .commits = $0.message { $0.id } else { nil }
             }
         }
         #expect(receivers() == [ids[0], ids[2], ids[3], ids[4]])
-        _ = bench.give(.linkDown(ids[2], reason: .transport("closed")))
-        ids[0] = bench.link(peers[0], dialled: false).0
+        _ = harness.step(.linkDown(ids[2], reason: .transport("closed")))
+        ids[0] = harness.link(peers[0], dialled: false).0
         #expect(receivers() == [ids[3], ids[4], ids[0]])
     }
 
@@ -114,17 +115,17 @@ import Testing
 
     @Test(arguments: [UInt8(1), 3])
     func `pauses Merkle tree descents with a peer that cannot purge`(wireVersion: UInt8) throws {
-        var bench = Bench(mesh.identity("centre", site: "hq", central: true).certificate)
+        var harness = EngineHarness(mesh.identity("centre", site: "hq", central: true).certificate)
         let peer = mesh.identity("a", site: "s1").certificate
-        let (id, _) = bench.link(peer, dialled: false, wireVersion: wireVersion)
+        let (id, _) = harness.link(peer, dialled: false, wireVersion: wireVersion)
         let message = try mesh.message(peer)
         var outcome = IngestOutcome()
         outcome.hasPurged = true
-        _ = bench.judge(id, message, outcome)
-        let session = try bench.beginRound(on: id)
+        _ = harness.ingest(id, message, outcome)
+        let session = try harness.beginRound(on: id)
         #expect(session.withoutDescent == (wireVersion < 3 ? [message.scope] : []))
-        bench.finish(session, on: id, peerLacks: 0)
-        bench.now = bench.now.advanced(by: DescentPauses.length)
-        #expect(try bench.beginRound(on: id).withoutDescent == [])
+        harness.finish(session, on: id, peerLacks: 0)
+        harness.now = harness.now.advanced(by: DescentPauses.length)
+        #expect(try harness.beginRound(on: id).withoutDescent == [])
     }
 }

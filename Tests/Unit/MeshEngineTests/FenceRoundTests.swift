@@ -30,35 +30,36 @@ extension [Effect] {
         mesh = try TestMesh()
         own = mesh.identity("a", site: "s1")
         fence = RequestFence(
-            name: RequestName.name(of: "sale"), fingerprint: RequestFingerprint(bits: 1),
+            requestID: RequestInfo.id(of: "sale"), fingerprint: RequestFingerprint(bits: 1),
             reason: .floor,
             scopes: [Scope(namespace: "stock", audience: .site("s1"))])
     }
 
     @Test(arguments: [false, true])
     func `needs every neighbour and nobody else`(lastAgrees: Bool) {
-        var bench = Bench(own.certificate, key: own.nodeKey)
-        let (first, _) = bench.link(mesh.identity("b", site: "s1").certificate, dialled: true)
-        let (last, _) = bench.link(mesh.identity("c", site: "s1").certificate, dialled: true)
-        let (remote, _) = bench.link(mesh.identity("d", site: "s2").certificate, dialled: true)
+        var harness = EngineHarness(own.certificate, key: own.nodeKey)
+        let (first, _) = harness.link(mesh.identity("b", site: "s1").certificate, dialled: true)
+        let (last, _) = harness.link(mesh.identity("c", site: "s1").certificate, dialled: true)
+        let (remote, _) = harness.link(mesh.identity("d", site: "s2").certificate, dialled: true)
         let round = FenceRound(number: 7, fence: fence, deadline: Instant(nanoseconds: .max))
-        let asked: [LinkID] = bench.give(.fence(round)).sent.map { $0.id }
+        let asked: [LinkID] = harness.step(.fence(round)).sent.map { $0.id }
         #expect(asked == [first, last])
         for link in [first, first, remote] {
             #expect(
-                bench.give(.message(link, LinkMessage.fenced(7, true).encoded)).roundResults.isEmpty
+                harness.step(.message(link, LinkMessage.fenced(7, true).encoded)).roundResults
+                    .isEmpty
             )
         }
-        let effects = bench.give(.message(last, LinkMessage.fenced(7, lastAgrees).encoded))
+        let effects = harness.step(.message(last, LinkMessage.fenced(7, lastAgrees).encoded))
         #expect(effects.roundResults == [lastAgrees])
     }
 
     @Test(arguments: ["s1", "s2"])
     func `reaches the store only from a neighbour, within a limit`(site: String) {
-        var bench = Bench(own.certificate, key: own.nodeKey)
-        let (link, _) = bench.link(mesh.identity("b", site: site).certificate, dialled: true)
+        var harness = EngineHarness(own.certificate, key: own.nodeKey)
+        let (link, _) = harness.link(mesh.identity("b", site: site).certificate, dialled: true)
         let message: [UInt8] = LinkMessage.fence(1, fence.encoded).encoded
-        let stored = (0..<300).flatMap { _ in bench.give(.message(link, message)).storedFences }
+        let stored = (0..<300).flatMap { _ in harness.step(.message(link, message)).storedFences }
         #expect(stored.count == (site == "s1" ? 256 : 0))
     }
 }

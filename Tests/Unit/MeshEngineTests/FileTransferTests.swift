@@ -26,17 +26,17 @@ extension [Effect] {
     /// A small commit in another scope, which the file must not delay.
     private let order: CommitsMessage
     private let id: LinkID
-    private var bench: Bench
+    private var harness: EngineHarness
 
     init() throws {
         let mesh = try TestMesh()
         let own = mesh.identity("a", site: "s1").certificate
         let centre = mesh.identity("c", site: "hq", central: true).certificate
-        var bench = Bench(own)
-        id = bench.link(centre, dialled: false, wireVersion: 2).0
-        self.bench = bench
+        var harness = EngineHarness(own)
+        id = harness.link(centre, dialled: false, wireVersion: 2).0
+        self.harness = harness
         order = try mesh.message(own)
-        author = Author(node: own.node, life: Life(1))
+        author = Author(node: own.node, generation: WriterGeneration(1))
     }
 
     private func chunk(_ sequence: UInt64) throws -> CommitsMessage {
@@ -44,9 +44,9 @@ extension [Effect] {
             kind: .put, stamp: HybridTime(1), key: try RecordKey(validating: FilePart.prefix),
             context: .empty, contentType: "", body: [UInt8](repeating: 0, count: 1 << 16))
         let commit = Commit(
-            signing: [record.encoded], ids: [Record.id(of: record.encoded, in: Bench.mesh)],
+            signing: [record.encoded], ids: [Record.id(of: record.encoded, in: EngineHarness.mesh)],
             scope: scope, author: author, first: sequence, previous: .zero, policy: .builtIn,
-            key: Bench.key, mesh: Bench.mesh)
+            key: EngineHarness.key, mesh: EngineHarness.mesh)
         return CommitsMessage(
             scope: scope, author: author, after: sequence - 1, through: sequence, commits: [commit])
     }
@@ -56,18 +56,18 @@ extension [Effect] {
     }
 
     private mutating func credit() -> [Effect] {
-        bench.give(.message(id, LinkMessage.credit(1 << 16).encoded))
+        harness.step(.message(id, LinkMessage.credit(1 << 16).encoded))
     }
 
     private mutating func find(peerAt sequence: UInt64, in session: SyncSession) {
         var outcome = SyncSession.Outcome()
         outcome.streams = [tail(after: sequence)]
-        _ = bench.give(.compared(id, session, .outcome(outcome)))
+        _ = harness.step(.compared(id, session, .outcome(outcome)))
     }
 
     @Test mutating func `waits on disk while an order passes, and resumes with credit`() throws {
         let first = try chunk(1)
-        let pushed = bench.give(.committed(try [first, chunk(2), chunk(3), order]))
+        let pushed = harness.step(.committed(try [first, chunk(2), chunk(3), order]))
         #expect(pushed.commits == [first.encoded, order.encoded])
         #expect(pushed.reads.isEmpty)
         let resumed = credit()
@@ -85,7 +85,7 @@ extension [Effect] {
 
     @Test func `takes turns with content that fills the window`() throws {
         var queue = SendQueue()
-        queue.add([PackingSpecification.contentTag])
+        queue.add([CompressionFormat.contentTag])
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         let turns: [TrafficClass?] = (0..<4).map { _ in
             queue.nextTurn(hasRoomForChunk: false) { _, _ in true }?.kind
@@ -98,7 +98,7 @@ extension [Effect] {
         var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
         multiplexer.send(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         var fragments: Int = 0
-        while multiplexer.next(now: bench.now) != nil { fragments += 1 }
+        while multiplexer.next(now: harness.now) != nil { fragments += 1 }
         #expect(fragments == 2)
     }
 
@@ -106,7 +106,7 @@ extension [Effect] {
         var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
         let message = LinkMessage.commits(try chunk(1).encoded).encoded
         for _ in 0..<40 { multiplexer.send(message, isChunk: true) }
-        var (now, total, largest) = (bench.now, 0, 0)
+        var (now, total, largest) = (harness.now, 0, 0)
         while let fragment = multiplexer.next(now: now) {
             total += fragment.count
             largest = max(largest, fragment.count)
@@ -118,28 +118,28 @@ extension [Effect] {
     }
 
     @Test mutating func `misses no commit that is written during its last read`() throws {
-        _ = bench.give(.committed(try [chunk(1), chunk(2)]))
+        _ = harness.step(.committed(try [chunk(1), chunk(2)]))
         _ = credit()
-        let pushed = bench.give(.committed([try chunk(3)]))
+        let pushed = harness.step(.committed([try chunk(3)]))
         #expect(pushed.commits.isEmpty)
-        let read = bench.give(.chunk(id, [try chunk(2)], rest: nil))
+        let read = harness.step(.chunk(id, [try chunk(2)], rest: nil))
         #expect(read.reads == [tail(after: 2)])
     }
 
     @Test mutating func `does not keep a round from ending`() throws {
-        let session = try bench.beginRound(on: id)
+        let session = try harness.beginRound(on: id)
         find(peerAt: 0, in: session)
-        _ = bench.give(.chunk(id, [try chunk(1)], rest: tail(after: 1)))
-        let ended = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+        _ = harness.step(.chunk(id, [try chunk(1)], rest: tail(after: 1)))
+        let ended = harness.step(.message(id, LinkMessage.syncEnd.encoded))
         #expect(ended.sent.contains { $0.message == .syncEnd })
     }
 
     @Test mutating func `goes back to where a round finds the peer`() throws {
-        _ = bench.give(.committed(try [chunk(8), chunk(9)]))
+        _ = harness.step(.committed(try [chunk(8), chunk(9)]))
         _ = credit()
-        let session = try bench.beginRound(on: id)
+        let session = try harness.beginRound(on: id)
         find(peerAt: 3, in: session)
-        let stale = bench.give(.chunk(id, [try chunk(9)], rest: nil))
+        let stale = harness.step(.chunk(id, [try chunk(9)], rest: nil))
         #expect(stale.commits.isEmpty)
         #expect(stale.reads == [tail(after: 3)])
     }

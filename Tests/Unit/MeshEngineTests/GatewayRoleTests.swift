@@ -22,7 +22,7 @@ import Testing
 
     init() throws {
         mesh = try TestMesh()
-        own = mesh.identity("b", key: Bench.key).certificate
+        own = mesh.identity("b", key: EngineHarness.key).certificate
         let identity = mesh.identity("a")
         (neighbour, neighbourKey) = (identity.certificate, identity.nodeKey)
         let central = mesh.identity("centre", site: "hq", central: true)
@@ -30,30 +30,31 @@ import Testing
     }
 
     /// Links the neighbour, which claims the role, and makes the centre's address known.
-    private func linkGateway(_ bench: inout Bench) -> LinkID {
-        let (id, _) = bench.link(neighbour, dialled: false, wireVersion: 3)
+    private func linkGateway(_ harness: inout EngineHarness) -> LinkID {
+        let (id, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
         let presence = Presence(
-            key: neighbourKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
+            key: neighbourKey, mesh: EngineHarness.mesh, version: .init(incarnation: 1, counter: 1),
             status: .alive, wan: .linked, priority: 9, port: 7374)
         var writer = WireWriter()
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
-        _ = bench.give(.message(id, LinkMessage.rumours(writer.bytes).encoded))
-        _ = bench.give(.known([KnownNode(centre, address: Address("centre:7374"))]))
+        _ = harness.step(.message(id, LinkMessage.rumours(writer.bytes).encoded))
+        _ = harness.step(.known([KnownNode(centre, address: Address("centre:7374"))]))
         return id
     }
 
     /// Lets time pass while the peer answers every ping and repeats `message`.
     private func wait(
-        _ bench: inout Bench, _ seconds: Int, on id: LinkID, hearing message: LinkMessage? = nil
+        _ harness: inout EngineHarness, _ seconds: Int, on id: LinkID,
+        receiving message: LinkMessage? = nil
     ) -> [Effect] {
         var all: [Effect] = []
         for _ in 0..<seconds * 5 {
-            let effects = bench.wait(0.2)
+            let effects = harness.wait(0.2)
             all += effects
             for case (id, .ping(let number)) in effects.sent {
-                _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+                _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
             }
-            _ = bench.give(.message(id, (message ?? .graft).encoded))
+            _ = harness.step(.message(id, (message ?? .graft).encoded))
         }
         return all
     }
@@ -63,139 +64,142 @@ import Testing
         var content = ServerReport.Content()
         change(&content)
         let version = Presence.Version(incarnation: 1, counter: 1)
-        return ServerReport(key: centreKey, mesh: Bench.mesh, version: version, content).encoded
+        return ServerReport(key: centreKey, mesh: EngineHarness.mesh, version: version, content)
+            .encoded
     }
 
     @Test func `is taken from a neighbour that passes on only its own records`() throws {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
         let theirs = try mesh.message(neighbour)
-        _ = bench.give(.committed([try mesh.message(own)]))
+        _ = harness.step(.committed([try mesh.message(own)]))
         var dialled: [Address] = []
         for frontier in 1...17 as ClosedRange<UInt64> {
             var outcome = IngestOutcome()
             (outcome.frontier, outcome.hasAdvanced, outcome.authorSite) = (frontier, true, "s1")
-            _ = bench.judge(near, theirs, outcome)
+            _ = harness.ingest(local, theirs, outcome)
             dialled +=
-                wait(&bench, 1, on: near, hearing: .delivered([theirs.log: frontier])).dialled
+                wait(&harness, 1, on: local, receiving: .delivered([theirs.log: frontier])).dialled
         }
         #expect(dialled == ["centre:7374"])
     }
 
     @Test func `is taken from a neighbour that withholds the record of a release`() {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
-        let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
-        let report = centreReport { $0.known = [Scope(namespace: "_content", audience: .all): 1] }
-        _ = bench.give(.message(near, LinkMessage.report(age: 0, report).encoded))
-        _ = bench.give(.holdingsCounted(Holdings()))
-        _ = bench.give(.linkDown(far, reason: .otherGateway))
-        #expect(bench.engine.missing.isEmpty)
-        #expect(wait(&bench, 16, on: near).dialled.contains("centre:7374"))
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
+        let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
+        let report = centreReport {
+            $0.recordCounts = [Scope(namespace: "_content", audience: .all): 1]
+        }
+        _ = harness.step(.message(local, LinkMessage.report(age: 0, report).encoded))
+        _ = harness.step(.storeCounted(StoreCounts()))
+        _ = harness.step(.linkDown(uplink, reason: .otherGateway))
+        #expect(harness.engine.missing.isEmpty)
+        #expect(wait(&harness, 16, on: local).dialled.contains("centre:7374"))
     }
 
     @Test func `stays with a neighbour while the centre says that it stores nothing`() throws {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
-        let report = centreReport { $0.troubles = [.diskStalled] }
-        _ = bench.give(.committed([try mesh.message(own)]))
-        #expect(wait(&bench, 60, on: near, hearing: .report(age: 0, report)).dialled.isEmpty)
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
+        let report = centreReport { $0.healthCodes = [.diskStalled] }
+        _ = harness.step(.committed([try mesh.message(own)]))
+        #expect(wait(&harness, 60, on: local, receiving: .report(age: 0, report)).dialled.isEmpty)
     }
 
     @Test func `stays with a metered neighbour that repeats a known report`() {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
-        _ = bench.give(.message(near, LinkMessage.report(age: 0, centreReport()).encoded))
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
+        _ = harness.step(.message(local, LinkMessage.report(age: 0, centreReport()).encoded))
         let repeated = LinkMessage.meteredReport(age: 0, centreReport())
-        #expect(wait(&bench, 120, on: near, hearing: repeated).dialled.isEmpty)
+        #expect(wait(&harness, 120, on: local, receiving: repeated).dialled.isEmpty)
     }
 
     @Test func `stays with a neighbour that passes on one release after another`() {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
         for bytes in 0..<6 as Range<UInt64> {
-            _ = bench.give(.downloading([TestMesh.bytes(3, 3): bytes, TestMesh.bytes(4, 4): 0]))
-            #expect(wait(&bench, 10, on: near).dialled.isEmpty)
+            _ = harness.step(.downloading([TestMesh.bytes(3, 3): bytes, TestMesh.bytes(4, 4): 0]))
+            #expect(wait(&harness, 10, on: local).dialled.isEmpty)
         }
     }
 
     @Test func `dials a second central server when the first confirms nothing`() throws {
-        var bench = Bench(own)
-        let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
+        var harness = EngineHarness(own)
+        let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         let second = mesh.identity("second", site: "hq", central: true).certificate
-        _ = bench.give(.known([KnownNode(second, address: Address("second:7374"))]))
-        #expect(wait(&bench, 30, on: far).dialled.isEmpty)
-        _ = bench.give(.committed([try mesh.message(own)]))
-        #expect(wait(&bench, 17, on: far).dialled == ["second:7374"])
+        _ = harness.step(.known([KnownNode(second, address: Address("second:7374"))]))
+        #expect(wait(&harness, 30, on: uplink).dialled.isEmpty)
+        _ = harness.step(.committed([try mesh.message(own)]))
+        #expect(wait(&harness, 17, on: uplink).dialled == ["second:7374"])
     }
 
     @Test func `is left to a neighbour until the centre stops confirming records`() throws {
-        var bench = Bench(own, key: Bench.key)
-        let near = linkGateway(&bench)
-        #expect(wait(&bench, 60, on: near).dialled.isEmpty)
+        var harness = EngineHarness(own, key: EngineHarness.key)
+        let local = linkGateway(&harness)
+        #expect(wait(&harness, 60, on: local).dialled.isEmpty)
         let write = try mesh.message(own)
-        _ = bench.give(.committed([write]))
-        #expect(wait(&bench, 13, on: near).dialled.isEmpty)
-        #expect(wait(&bench, 4, on: near).dialled == ["centre:7374"])
+        _ = harness.step(.committed([write]))
+        #expect(wait(&harness, 13, on: local).dialled.isEmpty)
+        #expect(wait(&harness, 4, on: local).dialled == ["centre:7374"])
 
-        let (far, effects) = bench.link(centre, dialled: true, host: "centre", wireVersion: 3)
-        #expect(effects.comparisons == 1)
-        _ = bench.give(.message(far, LinkMessage.delivered([write.log: 1]).encoded))
-        #expect(wait(&bench, 5, on: near).closed.isEmpty)
-        #expect(bench.engine.membership.gateway == own.node)
+        let (uplink, effects) = harness.link(centre, dialled: true, host: "centre", wireVersion: 3)
+        #expect(effects.syncTurns == 1)
+        _ = harness.step(.message(uplink, LinkMessage.delivered([write.log: 1]).encoded))
+        #expect(wait(&harness, 5, on: local).closed.isEmpty)
+        #expect(harness.engine.membership.gateway == own.node)
     }
 
     @Test func `stays with a neighbour whose WAN link is saturated`() throws {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
-        _ = bench.give(.committed([try mesh.message(own)]))
-        #expect(wait(&bench, 120, on: near, hearing: .delivered([:])).dialled.isEmpty)
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
+        _ = harness.step(.committed([try mesh.message(own)]))
+        #expect(wait(&harness, 120, on: local, receiving: .delivered([:])).dialled.isEmpty)
     }
 
     @Test func `is taken from a neighbour that passes on no release`() {
-        var bench = Bench(own)
-        let near = linkGateway(&bench)
+        var harness = EngineHarness(own)
+        let local = linkGateway(&harness)
         let manifest: Digest = TestMesh.bytes(3, 3)
         for bytes in 0..<6 as Range<UInt64> {
-            _ = bench.give(.downloading([manifest: bytes]))
-            #expect(wait(&bench, 10, on: near).dialled.isEmpty)
+            _ = harness.step(.downloading([manifest: bytes]))
+            #expect(wait(&harness, 10, on: local).dialled.isEmpty)
         }
-        #expect(wait(&bench, 13, on: near).dialled == ["centre:7374"])
+        #expect(wait(&harness, 13, on: local).dialled == ["centre:7374"])
     }
 
     @Test func `announces saturation only while a backlog of records moves`() throws {
-        var bench = Bench(own)
-        let (near, _) = bench.link(neighbour, dialled: false, wireVersion: 3)
-        let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
+        var harness = EngineHarness(own)
+        let (local, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
+        let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         func notices(_ effects: [Effect]) -> Int {
             effects.sent.count { id, message in
-                guard id == near, case .delivered(let positions) = message else { return false }
+                guard id == local, case .delivered(let positions) = message else { return false }
                 return positions.isEmpty
             }
         }
-        #expect(notices(bench.give(.progress(far))) == 0)
-        _ = bench.give(.committed([try mesh.message(own, bytes: 50_000)]))
-        #expect(notices(bench.give(.progress(far))) == 1)
-        #expect(notices(bench.give(.progress(far))) == 0)
+        #expect(notices(harness.step(.progress(uplink))) == 0)
+        _ = harness.step(.committed([try mesh.message(own, bytes: 50_000)]))
+        #expect(notices(harness.step(.progress(uplink))) == 1)
+        #expect(notices(harness.step(.progress(uplink))) == 0)
     }
 
     @Test func `is not earned by a link to another site on the LAN`() {
-        var bench = Bench(own)
-        _ = bench.give(.known([KnownNode(centre, address: Address("centre:7374"))]))
-        let (other, _) = bench.link(mesh.identity("c", site: "s2").certificate, dialled: false)
-        _ = wait(&bench, 5, on: other)
-        #expect(bench.engine.membership.presence.wan == .broken)
+        var harness = EngineHarness(own)
+        _ = harness.step(.known([KnownNode(centre, address: Address("centre:7374"))]))
+        let (other, _) = harness.link(mesh.identity("c", site: "s2").certificate, dialled: false)
+        _ = wait(&harness, 5, on: other)
+        #expect(harness.engine.membership.presence.wan == .broken)
     }
 
     @Test(arguments: [DiskCondition.stalled, .readOnly])
     func `is given up by a server whose disk fails`(condition: DiskCondition) {
-        var bench = Bench(own)
-        let (far, _) = bench.link(centre, dialled: true)
-        #expect(bench.engine.membership.presence.wan == .linked)
+        var harness = EngineHarness(own)
+        let (uplink, _) = harness.link(centre, dialled: true)
+        #expect(harness.engine.membership.presence.wan == .linked)
         var host = HostState()
         host.diskCondition = condition
-        _ = bench.give(.host(host))
-        _ = wait(&bench, 2, on: far)
-        #expect(bench.engine.membership.presence.wan == .broken)
+        _ = harness.step(.host(host))
+        _ = wait(&harness, 2, on: uplink)
+        #expect(harness.engine.membership.presence.wan == .broken)
     }
 }

@@ -73,7 +73,9 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
     private static let orders = Demand.upload(
-        LogName(scope: Scope("orders@site/s1")!, author: Author(node: gateway, life: Life(1))))
+        LogName(
+            scope: Scope("orders@site/s1")!,
+            author: Author(node: gateway, generation: WriterGeneration(1))))
     private static let prices = Demand.download(Scope("prices@all")!)
     private static let release = Demand.release(TestMesh.bytes(2, 2))
 

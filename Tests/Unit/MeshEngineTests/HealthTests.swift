@@ -18,15 +18,16 @@ private let inTransit = PendingRecords(count: 20, age: .seconds(1))
 
 private func server(
     _ name: String, _ state: Member.State = .alive, lacks: UInt64? = 0,
-    reports troubles: [ServerReport.Trouble] = [], since: Int = 30
+    reports healthCodes: [ServerReport.HealthCode] = [], since: Int = 30
 ) -> ServerFacts {
     let isCentral = name == "centre"
     var report = ServerReport.Content()
-    report.unsent = troubles.contains(.unsent) ? stuck : .zero
-    let standing = ServerStanding(
+    report.unsent = healthCodes.contains(.unsent) ? stuck : .zero
+    let status = ObservedServer(
         name: name, site: isCentral ? "hq" : "s1", state: state, inStateFor: .seconds(since),
-        lack: lacks.map { Lack(count: $0, age: .zero) }, troubles: troubles, report: report)
-    var facts = ServerFacts(id: TestMesh.bytes(1, name.utf8.first ?? 0), standing: standing)
+        lag: lacks.map { RecordLag(count: $0, age: .zero) }, healthCodes: healthCodes,
+        report: report)
+    var facts = ServerFacts(id: TestMesh.bytes(1, name.utf8.first ?? 0), status: status)
     facts.isCentral = isCentral
     facts.syncAge = .seconds(3)
     if state == .alive || state == .suspect { facts.path = .link(address: "h:1", isLocal: true) }
@@ -133,7 +134,7 @@ private let localCases: [Case] = [
     Case("replaced", issues: [.replaced], why: .inSync) { $0.isReplaced = true },
     Case("replaced and revoked", issues: [.revoked], why: .revoked) {
         $0.isReplaced = true
-        $0.own.standing.state = .revoked
+        $0.own.status.state = .revoked
     },
     Case("cloned", issues: [.copied, .forked], why: .inSync) {
         ($0.isCopied, $0.forked) = (true, ["s1/a"])
@@ -143,12 +144,12 @@ private let localCases: [Case] = [
         $0.backup = BackupStatus(
             completed: 0, expectedSince: nil, limit: 10, isCentral: false, now: 11)
     },
-    Case("stranded stock", issues: [.stockStranded], why: .inSync) { $0.isStockStranded = true },
+    Case("stranded stock", issues: [.stockStranded], why: .inSync) { $0.hasStrandedRights = true },
     Case("short catch-up", issues: [], why: .inSync) {
-        $0.obstacle = ("catching up", $0.now.advanced(by: .seconds(-59)))
+        $0.notReady = ("catching up", $0.now.advanced(by: .seconds(-59)))
     },
     Case("long catch-up", issues: [.notReady], why: .inSync) {
-        $0.obstacle = ("catching up", $0.now.advanced(by: .seconds(-60)))
+        $0.notReady = ("catching up", $0.now.advanced(by: .seconds(-60)))
     },
     Case("dead standby", issues: [.standbyMissing], why: .inSync) { $0.standbys = (1, 2) },
     Case("running standby", issues: [], why: .inSync) { $0.standbys = (1, 1) },
@@ -264,9 +265,10 @@ private let localCases: [Case] = [
 
     @Test func `call no check ok without a report`() {
         var silent = server("b")
-        silent.standing = ServerStanding(
-            name: "b", site: "s1", state: .alive, inStateFor: nil, lack: Lack(count: 0, age: .zero),
-            troubles: [])
+        silent.status = ObservedServer(
+            name: "b", site: "s1", state: .alive, inStateFor: nil,
+            lag: RecordLag(count: 0, age: .zero),
+            healthCodes: [])
         let health = Assessment(replicationCases[0].facts).health(of: silent)
         #expect(health.state == .unknown && health.issues.map(\.code) == [.silent])
         #expect(HealthCheck.allCases.filter { health[$0] == .ok } == [.link])
@@ -287,15 +289,16 @@ private let localCases: [Case] = [
 extension ServerFacts {
     /// The same server, after a signed report with these issues has crossed the wire.
     fileprivate func reporting(_ issues: [ReportedIssue]) throws -> ServerFacts {
-        var content = try #require(standing.report)
+        var content = try #require(status.report)
         content.issues = issues
         let sent = ServerReport(
-            key: try TestMesh().identity("a", site: "s1").nodeKey, mesh: Bench.mesh,
+            key: try TestMesh().identity("a", site: "s1").nodeKey, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1), content)
         let received = try ServerReport(decoding: sent.encoded)
-        #expect(received.isAuthentic(in: Bench.mesh) && received.content.known.isEmpty)
+        #expect(
+            received.isAuthentic(in: EngineHarness.mesh) && received.content.recordCounts.isEmpty)
         var facts = self
-        facts.standing.report = received.content
+        facts.status.report = received.content
         return facts
     }
 
@@ -317,7 +320,7 @@ extension ServerFacts {
         let implied: [HealthIssue.Code] = [
             .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
         ]
-        let author = server("a", reports: ServerReport.Trouble.all.filter { $0.code == code })
+        let author = server("a", reports: ServerReport.HealthCode.all.filter { $0.code == code })
         let site = try #require(shop([try author.reporting(own: [issue])]))
         #expect(site.issues.map(\.code) == (implied.contains(code) ? [] : [code]))
         #expect(site.issues.allSatisfy { $0.text(.reason) == "é" && $0.number(.rate) == -7 })
@@ -328,8 +331,8 @@ extension ServerFacts {
     fileprivate func `includes the issues that the shop sees locally`(_ example: Case) throws {
         let local = Assessment(example.facts)
         let codes = local.own.issues.map(\.code)
-        let troubles = ServerReport.Trouble.all.filter { $0.code.map(codes.contains) == true }
-        let author = try server("a", reports: troubles)
+        let healthCodes = ServerReport.HealthCode.all.filter { $0.code.map(codes.contains) == true }
+        let author = try server("a", reports: healthCodes)
             .reporting(IssueReport.issues(of: local, uptime: .seconds(60)))
         var neighbour = example.facts.peers[0]
         neighbour.keyRequests = []
@@ -363,7 +366,7 @@ extension ServerFacts {
     @Test func `is not mirrored by the shop, which learns no text of the centre`() throws {
         let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
         let centre = try server("centre").reporting(own: [issue])
-        #expect(centre.standing.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
+        #expect(centre.status.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
         #expect(Assessment(replicationCases[0].facts).health(of: centre).issues == [])
     }
 }

@@ -91,37 +91,37 @@ import Testing
     }
 
     /// Links, and answers the two pings that measure the round trip.
-    private func link(_ number: UInt64, on bench: inout Bench) -> LinkID {
+    private func link(_ number: UInt64, on harness: inout EngineHarness) -> LinkID {
         let id = LinkID(number)
         let peer = LinkMachine.Peer(
             certificate: centre, version: "9", salt: Salt([1]), wireVersion: 3)
         let origin = LinkOrigin(
             remote: "h:7374", dialled: nil, isLocal: false, host: "h",
             datagramKey: TestMesh.bytes(6, 6), isMetered: true)
-        _ = bench.give(.linkUp(id, peer, origin))
+        _ = harness.step(.linkUp(id, peer, origin))
         for _ in 0..<2 {
-            let ping = awaitPing(&bench).number
-            _ = bench.give(.message(id, LinkMessage.pong(ping).encoded))
+            let ping = awaitPing(&harness).number
+            _ = harness.step(.message(id, LinkMessage.pong(ping).encoded))
         }
         return id
     }
 
-    private func awaitPing(_ bench: inout Bench) -> (number: UInt64, seconds: Int) {
+    private func awaitPing(_ harness: inout EngineHarness) -> (number: UInt64, seconds: Int) {
         for seconds in 1...200 {
-            for case (_, .ping(let number)) in bench.wait(1).sent { return (number, seconds) }
+            for case (_, .ping(let number)) in harness.wait(1).sent { return (number, seconds) }
         }
         return (0, .max)
     }
 
     @Test func `is closed soon after an unanswered ping, and the next is pinged sooner`() {
-        var bench = Bench(own)
-        let id = link(1, on: &bench)
-        let first = awaitPing(&bench).seconds
-        let (early, late) = (bench.wait(18), bench.wait(4))
+        var harness = EngineHarness(own)
+        let id = link(1, on: &harness)
+        let first = awaitPing(&harness).seconds
+        let (early, late) = (harness.wait(18), harness.wait(4))
         #expect(first == 90 && early.closed.isEmpty && late.closed.contains(id))
-        _ = bench.give(.linkDown(id, reason: .silence))
-        _ = link(2, on: &bench)
-        let second = awaitPing(&bench).seconds
+        _ = harness.step(.linkDown(id, reason: .silence))
+        _ = link(2, on: &harness)
+        let second = awaitPing(&harness).seconds
         #expect(second == 45)
     }
 
@@ -131,18 +131,18 @@ import Testing
         liveness.keepAlive = KeepAliveInterval(longest: .seconds(90))
         if hasSent { liveness.sent(.report(age: 0, [])) }
         liveness.sent(.ping(1))
-        liveness.heard(now: Instant(nanoseconds: 0).advanced(by: .seconds(91)))
+        liveness.receivedMessage(now: Instant(nanoseconds: 0).advanced(by: .seconds(91)))
         liveness.keepAlive?.lost(idle: .seconds(90))
         #expect(liveness.keepAlive?.current == .seconds(hasSent ? 45 : 90))
     }
 
     @Test func `keeps its interval when the peer closes it on purpose`() {
-        var bench = Bench(own)
-        let id = link(1, on: &bench)
-        _ = bench.wait(80)
-        _ = bench.give(.linkDown(id, reason: .goodbye))
-        _ = link(2, on: &bench)
-        let seconds = awaitPing(&bench).seconds
+        var harness = EngineHarness(own)
+        let id = link(1, on: &harness)
+        _ = harness.wait(80)
+        _ = harness.step(.linkDown(id, reason: .goodbye))
+        _ = link(2, on: &harness)
+        let seconds = awaitPing(&harness).seconds
         #expect(seconds == 90)
     }
 }

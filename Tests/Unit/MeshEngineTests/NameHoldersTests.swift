@@ -21,22 +21,22 @@ import Testing
         let (first, last) = isOldEarlier ? (old, new) : (new, old)
         var holders = NameHolders()
         #expect(holders.claim(first) == .init())
-        #expect(holders.claim(last) == .init(loser: first.node))
-        #expect(holders.claim(first) == .init(loser: first.node))
+        #expect(holders.claim(last) == .init(displaced: first.node))
+        #expect(holders.claim(first) == .init(displaced: first.node))
         #expect(holders.successor(of: first) == last.node)
         #expect(holders.successor(of: last) == nil)
     }
 
     @Test func `returns to the previous holder when it is released`() throws {
         let mesh = try TestMesh()
-        let boxes = (0..<3).map { _ in mesh.identity("till").certificate }
+        let servers = (0..<3).map { _ in mesh.identity("till").certificate }
             .sorted { $0.ticket.serial.lexicographicallyPrecedes($1.ticket.serial) }
-        let (first, second, last) = (boxes[0], boxes[1], boxes[2])
+        let (first, second, last) = (servers[0], servers[1], servers[2])
         var holders = NameHolders()
-        for box in boxes { _ = holders.claim(box) }
+        for server in servers { _ = holders.claim(server) }
         #expect(holders.release(last.node) == second.node)
         #expect(holders.release(last.node) == nil)
-        #expect(holders.claim(second, isCancelled: true) == .init(heir: first.node))
+        #expect(holders.claim(second, isCancelled: true) == .init(reinstated: first.node))
         #expect(holders.claim(first) == .init())
         #expect(holders.successor(of: first) == nil)
         #expect(holders.name(of: second.node) == nil)

@@ -7,7 +7,7 @@ import MeshReplication
 import Testing
 
 @Suite struct `An outbox` {
-    private let author = Author(node: .zero, life: Life(1))
+    private let author = Author(node: .zero, generation: WriterGeneration(1))
     private func stream(_ scope: String, after: UInt64 = 0) -> StreamRequest {
         .tail(Scope(scope)!, author, after: after)
     }
@@ -18,27 +18,27 @@ import Testing
 
     @Test func `reads one stream at a time, to its end, before the next`() {
         var outbox = Outbox()
-        let lost = outbox.add([stream("a@all"), stream("b@all")], limit: 9)
-        #expect(lost == 0)
+        let dropped = outbox.add([stream("a@all"), stream("b@all")], limit: 9)
+        #expect(dropped == 0)
         let first = next(&outbox)
         #expect(first == Scope("a@all"))
         let none = next(&outbox)
         #expect(none == nil)
-        outbox.read(rest: stream("a@all", after: 5))
+        outbox.didRead(rest: stream("a@all", after: 5))
         let again = next(&outbox)
         #expect(again == Scope("a@all"))
-        outbox.read(rest: nil)
+        outbox.didRead(rest: nil)
         let second = next(&outbox)
         #expect(second == Scope("b@all"))
-        outbox.read(rest: nil)
+        outbox.didRead(rest: nil)
         #expect(outbox.isEmpty)
     }
 
     @Test func `drops streams beyond its limit, and skips those that the peer may not read`() {
         var outbox = Outbox()
         let many = ["a@all", "b@all", "c@all", "d@all"].map { stream($0) }
-        let lost = [outbox.add(many, limit: 3), outbox.add(many, limit: 3)]
-        #expect(lost == [1, 4])
+        let dropped = [outbox.add(many, limit: 3), outbox.add(many, limit: 3)]
+        #expect(dropped == [1, 4])
         let next = outbox.next { $0.scope != Scope("c@all") }
         #expect(next.stream?.scope == Scope("c@all"))
         #expect(next.refused == 2)
@@ -48,27 +48,27 @@ import Testing
 
 @Suite struct `A stream of commits that lost a fork` {
     @Test func `resumes from its cursor, and ends when a pong confirms it`() {
-        var offer = LosersOffer()
-        #expect(offer.isResting)
-        offer.begin()
-        let first = offer.next(of: .zero)
+        var stream = LosingCommitStream()
+        #expect(stream.isIdle)
+        stream.begin()
+        let first = stream.next(of: .zero)
         #expect(first == .losers(of: .zero))
-        let none = offer.next(of: .zero)
-        #expect(none == nil && offer.isReading)
-        offer.read(rest: .losers(of: .zero, after: 5))
-        let second = offer.next(of: .zero)
+        let none = stream.next(of: .zero)
+        #expect(none == nil && stream.isReading)
+        stream.didRead(rest: .losers(of: .zero, after: 5))
+        let second = stream.next(of: .zero)
         #expect(second == .losers(of: .zero, after: 5))
         // Another commit is added while the last page is being read.
-        offer.add()
-        offer.read(rest: nil)
-        let third = offer.next(of: .zero)
+        stream.add()
+        stream.didRead(rest: nil)
+        let third = stream.next(of: .zero)
         #expect(third == .losers(of: .zero, after: 5))
-        offer.read(rest: nil)
+        stream.didRead(rest: nil)
         // The pong to an earlier ping confirms nothing.
-        let early = offer.answered()
-        #expect(!early && !offer.isResting)
-        offer.pinged()
-        let late = offer.answered()
-        #expect(late && offer.isResting)
+        let early = stream.receivedPong()
+        #expect(!early && !stream.isIdle)
+        stream.pinged()
+        let late = stream.receivedPong()
+        #expect(late && stream.isIdle)
     }
 }

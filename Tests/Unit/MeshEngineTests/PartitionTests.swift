@@ -15,7 +15,7 @@ import Testing
 private let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
 
 extension TestMesh {
-    fileprivate func card(_ site: String, central: Bool = false) -> Certificate {
+    fileprivate func certificate(_ site: String, central: Bool = false) -> Certificate {
         identity("a", site: site, central: central).certificate
     }
 
@@ -40,23 +40,24 @@ extension TestMesh {
     }
 
     @Test func `covers shared scopes, its own sites and the centre`() throws {
-        let card = try Certificate(decoding: mesh.partition("p2", upper).encoded, root: mesh.root)
+        let certificate = try Certificate(
+            decoding: mesh.partition("p2", upper).encoded, root: mesh.root)
         for audience in ["@all", "@group/north", "@site/s1", "@site/hq", "@site/p2"] {
-            #expect(card.allows(.govern, try #require(Scope("a\(audience)"))))
+            #expect(certificate.allows(.govern, try #require(Scope("a\(audience)"))))
         }
-        #expect(!card.allows(.read, try #require(Scope("a@site/s2"))))
+        #expect(!certificate.allows(.read, try #require(Scope("a@site/s2"))))
     }
 
     @Test func `includes narrower grants only`() {
         let (half, quarter) = (
             mesh.partition("p", upper), mesh.partition("p", SiteRange(0x8000...0xbfff))
         )
-        let whole = mesh.card("hq", central: true)
-        for (wide, narrow) in [(whole, half), (half, quarter), (half, mesh.card("s1"))] {
+        let whole = mesh.certificate("hq", central: true)
+        for (wide, narrow) in [(whole, half), (half, quarter), (half, mesh.certificate("s1"))] {
             #expect(wide.ticket.hasGrants(of: narrow.ticket))
             #expect(!narrow.ticket.hasGrants(of: wide.ticket))
         }
-        #expect(!half.ticket.hasGrants(of: mesh.card("s2").ticket))
+        #expect(!half.ticket.hasGrants(of: mesh.certificate("s2").ticket))
     }
 
     @Test func `divides without gaps, and parses only its own spelling`() throws {
@@ -80,7 +81,7 @@ extension TestMesh {
 
     init() throws {
         mesh = try TestMesh()
-        hq = mesh.card("hq", central: true)
+        hq = mesh.certificate("hq", central: true)
         (p1, p2) = (mesh.partition("p1", lower), mesh.partition("p2", upper))
     }
 
@@ -104,51 +105,52 @@ extension TestMesh {
     }
 
     @Test func `refer a foreign site to at most eight servers`() {
-        var bench = Bench(p1)
-        _ = bench.give(.known([KnownNode(p2)]))
-        let (id, effects) = bench.link(mesh.card("s1"), dialled: false)
+        var harness = EngineHarness(p1)
+        _ = harness.step(.known([KnownNode(p2)]))
+        let (id, effects) = harness.link(mesh.certificate("s1"), dialled: false)
         #expect(referrals(effects) == [p2.encoded] && effects.closed == [id])
-        #expect(bench.link(mesh.card("s2"), dialled: false).1.closed.isEmpty)
-        _ = bench.give(.known((3...12).map { KnownNode(mesh.partition("p\($0)", upper)) }))
-        #expect(referrals(bench.link(mesh.card("s1"), dialled: false).1).count == 8)
+        #expect(harness.link(mesh.certificate("s2"), dialled: false).1.closed.isEmpty)
+        _ = harness.step(.known((3...12).map { KnownNode(mesh.partition("p\($0)", upper)) }))
+        #expect(referrals(harness.link(mesh.certificate("s1"), dialled: false).1).count == 8)
     }
 
     @Test func `are dialled after a referral, whatever mesh.networks allows`() {
-        var bench = Bench(mesh.card("s1"))
-        _ = bench.give(.mayDial([]))
-        let (id, _) = bench.link(p1, dialled: true)
-        #expect(bench.engine.peers.isEmpty)
-        #expect(bench.give(.message(id, LinkMessage.referral([p2.encoded]).encoded)).closed == [id])
-        _ = bench.give(.certificate(id, p2))
-        #expect(bench.wait(2).dialled == ["p2:7374"])
+        var harness = EngineHarness(mesh.certificate("s1"))
+        _ = harness.step(.mayDial([]))
+        let (id, _) = harness.link(p1, dialled: true)
+        #expect(harness.engine.peers.isEmpty)
+        #expect(
+            harness.step(.message(id, LinkMessage.referral([p2.encoded]).encoded)).closed == [id])
+        _ = harness.step(.certificate(id, p2))
+        #expect(harness.wait(2).dialled == ["p2:7374"])
     }
 
     @Test func `leave a site with the oldest of them`() {
-        var bench = Bench(mesh.card("s1"))
-        _ = bench.link(hq, dialled: true)
-        _ = bench.give(.known([KnownNode(p1), KnownNode(p2)]))
-        #expect(bench.wait(2).dialled.isEmpty)
-        let (id, _) = bench.link(p2, dialled: false)
-        #expect(bench.wait(0.2).closed == [id])
+        var harness = EngineHarness(mesh.certificate("s1"))
+        _ = harness.link(hq, dialled: true)
+        _ = harness.step(.known([KnownNode(p1), KnownNode(p2)]))
+        #expect(harness.wait(2).dialled.isEmpty)
+        let (id, _) = harness.link(p2, dialled: false)
+        #expect(harness.wait(0.2).closed == [id])
     }
 
     @Test func `send their sites away while they drain, and take them back if they stay`() {
-        var bench = Bench(hq)
-        let shop = mesh.card("s1")
-        _ = bench.link(p2, dialled: false)
-        let (id, _) = bench.link(shop, dialled: false)
-        let effects = bench.give(.drain)
+        var harness = EngineHarness(hq)
+        let shop = mesh.certificate("s1")
+        _ = harness.link(p2, dialled: false)
+        let (id, _) = harness.link(shop, dialled: false)
+        let effects = harness.step(.drain)
         #expect(effects.closed == [id] && referrals(effects) == [p2.encoded])
-        #expect(!bench.link(shop, dialled: false).1.closed.isEmpty)
-        _ = bench.give(.stay)
-        #expect(bench.link(shop, dialled: false).1.closed.isEmpty)
+        #expect(!harness.link(shop, dialled: false).1.closed.isEmpty)
+        _ = harness.step(.stay)
+        #expect(harness.link(shop, dialled: false).1.closed.isEmpty)
     }
 
     @Test func `hear only of their own sites`() {
-        var bench = Bench(hq)
-        let shop = mesh.card("s1")
-        _ = bench.give(.known([p1, p2, shop].map { KnownNode($0) }))
-        let membership = bench.engine.membership
+        var harness = EngineHarness(hq)
+        let shop = mesh.certificate("s1")
+        _ = harness.step(.known([p1, p2, shop].map { KnownNode($0) }))
+        let membership = harness.engine.membership
         #expect(membership.mayKnow(p2.node, about: shop.node))
         #expect(!membership.mayKnow(p1.node, about: shop.node))
     }

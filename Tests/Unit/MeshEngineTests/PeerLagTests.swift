@@ -22,79 +22,81 @@ import Testing
     }
 
     /// Returns an engine whose peer disconnected after a round found it `count` records behind.
-    private func parted(lacking count: UInt64) throws -> Bench {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: false)
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: count)
-        _ = bench.give(.linkDown(id, reason: .transport("closed")))
-        return bench
+    private func disconnected(lacking count: UInt64) throws -> EngineHarness {
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: false)
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: count)
+        _ = harness.step(.linkDown(id, reason: .transport("closed")))
+        return harness
     }
 
-    private func behind(_ bench: Bench) -> UInt64? {
-        bench.engine.allExchanges[peer.node]?.behind
+    private func behind(_ harness: EngineHarness) -> UInt64? {
+        harness.engine.syncStates[peer.node]?.behind
     }
 
     @Test func `grows with every commit that it may read while it is disconnected`() throws {
-        var bench = try parted(lacking: 3)
-        #expect(behind(bench) == 3)
-        let mine = try mesh.message(own)
-        _ = bench.give(.committed([mine]))
-        _ = bench.give(.committed([mine]))
-        #expect(behind(bench) == 5)
-        _ = bench.give(.committed([try mesh.message(own, in: Scope("prices@site/s2")!)]))
-        #expect(behind(bench) == 5)
+        var harness = try disconnected(lacking: 3)
+        #expect(behind(harness) == 3)
+        let commit = try mesh.message(own)
+        _ = harness.step(.committed([commit]))
+        _ = harness.step(.committed([commit]))
+        #expect(behind(harness) == 5)
+        _ = harness.step(.committed([try mesh.message(own, in: Scope("prices@site/s2")!)]))
+        #expect(behind(harness) == 5)
     }
 
     @Test func `survives a link that ends before an anti-entropy round`() throws {
-        var bench = try parted(lacking: 0)
-        let mine = try mesh.message(own)
-        _ = bench.give(.committed([mine]))
-        let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.linkDown(id, reason: .transport("closed")))
-        #expect(behind(bench) == 1)
-        let (again, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.committed([mine]))
-        #expect(behind(bench) == 1, "new commits are pushed to a linked peer")
-        _ = bench.give(.linkDown(again, reason: .transport("closed")))
-        let (next, _) = bench.link(peer, dialled: false)
-        bench.finish(try bench.beginRound(on: next), on: next, peerLacks: 0)
-        #expect(behind(bench) == 0)
-        _ = bench.give(.linkDown(next, reason: .transport("closed")))
-        _ = bench.give(.committed([mine]))
-        #expect(behind(bench) == 1)
+        var harness = try disconnected(lacking: 0)
+        let commit = try mesh.message(own)
+        _ = harness.step(.committed([commit]))
+        let (id, _) = harness.link(peer, dialled: true)
+        _ = harness.step(.linkDown(id, reason: .transport("closed")))
+        #expect(behind(harness) == 1)
+        let (again, _) = harness.link(peer, dialled: true)
+        _ = harness.step(.committed([commit]))
+        #expect(behind(harness) == 1, "new commits are pushed to a linked peer")
+        _ = harness.step(.linkDown(again, reason: .transport("closed")))
+        let (next, _) = harness.link(peer, dialled: false)
+        harness.finish(try harness.beginRound(on: next), on: next, peerLacks: 0)
+        #expect(behind(harness) == 0)
+        _ = harness.step(.linkDown(next, reason: .transport("closed")))
+        _ = harness.step(.committed([commit]))
+        #expect(behind(harness) == 1)
     }
 
     @Test func `is the sum of a round's turns, including the last, which has no reply`() throws {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: false)
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 300)
-        let turn = SyncTurn([.authors(scope: 0, path: .root, isAnswer: true, [])])
-        let effects = bench.give(.message(id, LinkMessage.syncTurn(turn.encoded).encoded))
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: false)
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 300)
+        let turn = SyncTurn([.authors(scope: 0, path: .root, isResponse: true, [])])
+        let effects = harness.step(.message(id, LinkMessage.syncTurn(turn.encoded).encoded))
         var last = SyncSession.Outcome()
         last.theyLack = 20
-        _ = bench.give(.compared(id, try #require(effects.session), .outcome(last)))
-        #expect(behind(bench) == 320)
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 7)
-        #expect(behind(bench) == 7)
+        _ = harness.step(.compared(id, try #require(effects.session), .outcome(last)))
+        #expect(behind(harness) == 320)
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 7)
+        #expect(behind(harness) == 7)
     }
 
     @Test func `includes what was pushed into a dead metered link, which is probed at once`() throws
     {
         let centre = mesh.identity("c", site: "hq", central: true).certificate
-        var bench = Bench(centre)
-        let (id, _) = bench.link(peer, dialled: false, wireVersion: 3)
-        _ = bench.give(.message(id, LinkMessage.metered.encoded))
-        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
+        var harness = EngineHarness(centre)
+        let (id, _) = harness.link(peer, dialled: false, wireVersion: 3)
+        _ = harness.step(.message(id, LinkMessage.metered.encoded))
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
         for _ in 0..<30 {
-            for case (_, .ping(let number)) in bench.wait(1).sent {
-                _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+            for case (_, .ping(let number)) in harness.wait(1).sent {
+                _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
             }
         }
-        _ = bench.give(.committed([try mesh.message(centre)]))
-        let pings = bench.wait(5).sent.count { if case .ping = $0.message { true } else { false } }
+        _ = harness.step(.committed([try mesh.message(centre)]))
+        let pings = harness.wait(5).sent.count {
+            if case .ping = $0.message { true } else { false }
+        }
         #expect(pings == 1)
-        _ = bench.give(.linkDown(id, reason: .silence))
-        #expect(behind(bench) == 1)
+        _ = harness.step(.linkDown(id, reason: .silence))
+        #expect(behind(harness) == 1)
     }
 
     @Test func `has a rate only while confirmations keep arriving`() {
@@ -113,26 +115,26 @@ import Testing
     }
 
     @Test func `is unknown before the first anti-entropy round`() throws {
-        var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.linkDown(id, reason: .transport("closed")))
-        _ = bench.give(.committed([try mesh.message(own)]))
-        #expect(behind(bench) == nil)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(peer, dialled: true)
+        _ = harness.step(.linkDown(id, reason: .transport("closed")))
+        _ = harness.step(.committed([try mesh.message(own)]))
+        #expect(behind(harness) == nil)
     }
 
     @Test func `is unknown until the last turn, and is cleared while the peer writes`() throws {
-        var bench: Bench = try parted(lacking: 3)
-        let (id, _) = bench.link(peer, dialled: false)
+        var harness: EngineHarness = try disconnected(lacking: 3)
+        let (id, _) = harness.link(peer, dialled: false)
         var first = SyncSession.Outcome()
         first.theyLack = 5
-        first.reply = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [])])
-        _ = bench.give(.compared(id, try bench.beginRound(on: id), .outcome(first)))
-        #expect(behind(bench) == nil)
-        _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
-        #expect(behind(bench) == 5)
+        first.reply = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [])])
+        _ = harness.step(.compared(id, try harness.beginRound(on: id), .outcome(first)))
+        #expect(behind(harness) == nil)
+        _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
+        #expect(behind(harness) == 5)
         var ahead = SyncSession.Outcome()
-        ahead.reply = SyncTurn([.authors(scope: 0, path: .root, isAnswer: true, [])])
-        _ = bench.give(.compared(id, try bench.beginRound(on: id), .outcome(ahead)))
-        #expect(behind(bench) == 0)
+        ahead.reply = SyncTurn([.authors(scope: 0, path: .root, isResponse: true, [])])
+        _ = harness.step(.compared(id, try harness.beginRound(on: id), .outcome(ahead)))
+        #expect(behind(harness) == 0)
     }
 }

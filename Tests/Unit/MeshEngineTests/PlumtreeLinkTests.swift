@@ -11,40 +11,41 @@ private let start = Instant(nanoseconds: 0)
 private func value(_ result: Bool) -> Bool { result }
 
 @Suite struct `A Plumtree link` {
-    private let log = LogName(scope: Scope("a@all")!, author: Author(node: .zero, life: Life(1)))
+    private let log = LogName(
+        scope: Scope("a@all")!, author: Author(node: .zero, generation: WriterGeneration(1)))
     private let late = start.advanced(by: .seconds(1))
 
     @Test func `is grafted only if an announced commit is overdue`() {
-        var branch = Branch()
-        var heard = HeardLogs(limit: 4)
-        #expect(value(branch.prune()))
-        #expect(!value(branch.prune()))
-        #expect(value(branch.promise(log, through: 5, due: late, limit: 1)))
-        #expect(!value(branch.promise(log, through: 6, due: late, limit: 1)))
-        #expect(!value(branch.graft(heard, now: start)))
-        #expect(value(branch.graft(heard, now: late)))
-        #expect(value(branch.prune()), "a grafted link can be pruned again")
-        #expect(value(branch.promise(log, through: 5, due: late, limit: 1)))
-        #expect(value(heard.note(log, through: 5)))
-        #expect(!value(branch.graft(heard, now: late)))
+        var link = PlumtreeLink()
+        var seen = SeenLogs(limit: 4)
+        #expect(value(link.prune()))
+        #expect(!value(link.prune()))
+        #expect(value(link.announced(log, through: 5, due: late, limit: 1)))
+        #expect(!value(link.announced(log, through: 6, due: late, limit: 1)))
+        #expect(!value(link.graft(seen, now: start)))
+        #expect(value(link.graft(seen, now: late)))
+        #expect(value(link.prune()), "a grafted link can be pruned again")
+        #expect(value(link.announced(log, through: 5, due: late, limit: 1)))
+        #expect(value(seen.note(log, through: 5)))
+        #expect(!value(link.graft(seen, now: late)))
     }
 
     @Test func `becomes lazy on prune and eager on graft`() {
-        var branch = Branch()
-        #expect(branch.outgoing == .eager)
-        branch.pruned()
-        #expect(branch.outgoing == .lazy)
-        branch.grafted()
-        #expect(branch.outgoing == .eager)
+        var link = PlumtreeLink()
+        #expect(link.outgoing == .eager)
+        link.receivePrune()
+        #expect(link.outgoing == .lazy)
+        link.receiveGraft()
+        #expect(link.outgoing == .eager)
     }
 
     @Test func `clears the seen logs when they exceed their limit`() {
-        var heard = HeardLogs(limit: 1)
+        var seen = SeenLogs(limit: 1)
         let other = LogName(scope: Scope("b@all")!, author: log.author)
-        #expect(value(heard.note(log, through: 5)))
-        #expect(value(heard.note(log, through: 3)))
-        #expect(heard.has(log, through: 5))
-        #expect(!value(heard.note(other, through: 1)))
-        #expect(!heard.has(log, through: 1))
+        #expect(value(seen.note(log, through: 5)))
+        #expect(value(seen.note(log, through: 3)))
+        #expect(seen.has(log, through: 5))
+        #expect(!value(seen.note(other, through: 1)))
+        #expect(!seen.has(log, through: 1))
     }
 }

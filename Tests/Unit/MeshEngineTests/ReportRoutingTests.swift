@@ -12,7 +12,7 @@ import Testing
 
 /// Engines that exchange their gossip and reports in virtual time. Names are `SITE/SERVER`.
 private final class ReportNetwork {
-    private var benches: [String: Bench] = [:]
+    private var harnesses: [String: EngineHarness] = [:]
     private var certificates: [String: Certificate] = [:]
     private var keys: [String: SigningKey] = [:]
     private var ends: [String: [LinkID: (name: String, id: LinkID)]] = [:]
@@ -35,16 +35,16 @@ private final class ReportNetwork {
                     grants: Grant.partition(SiteRange(slot...slot), site: site, centre: "hq"),
                     partition: PartitionRole(centre: "hq", addresses: ["centre:7374"]))
             (certificates[name], keys[name]) = (identity.certificate, identity.nodeKey)
-            benches[name] = Bench(identity.certificate, key: identity.nodeKey)
+            harnesses[name] = EngineHarness(identity.certificate, key: identity.nodeKey)
         }
         let known: [KnownNode] = certificates.values.map { KnownNode($0) }
-        for name in names { _ = benches[name]?.give(.known(known)) }
+        for name in names { _ = harnesses[name]?.step(.known(known)) }
     }
 
     func link(_ one: String, _ other: String) throws {
-        let cards = (try #require(certificates[one]), try #require(certificates[other]))
-        let first = benches[one]?.link(cards.1, dialled: true)
-        let second = benches[other]?.link(cards.0, dialled: false)
+        let pair = (try #require(certificates[one]), try #require(certificates[other]))
+        let first = harnesses[one]?.link(pair.1, dialled: true)
+        let second = harnesses[other]?.link(pair.0, dialled: false)
         let (near, far) = (try #require(first), try #require(second))
         ends[one, default: [:]][near.0] = (other, far.0)
         ends[other, default: [:]][far.0] = (one, near.0)
@@ -54,9 +54,11 @@ private final class ReportNetwork {
     /// Lets every server issue its next periodic report, and counts from zero.
     func round(except silent: String? = nil) throws {
         received = [:]
-        for (name, bench) in benches { benches[name]?.now = bench.now.advanced(by: .seconds(31)) }
-        for name in benches.keys.sorted() where name != silent {
-            let effects: [Effect] = benches[name]?.give(.holdingsCounted(Holdings())) ?? []
+        for (name, harness) in harnesses {
+            harnesses[name]?.now = harness.now.advanced(by: .seconds(31))
+        }
+        for name in harnesses.keys.sorted() where name != silent {
+            let effects: [Effect] = harnesses[name]?.step(.storeCounted(StoreCounts())) ?? []
             try deliver([(name, effects)])
         }
     }
@@ -68,7 +70,7 @@ private final class ReportNetwork {
                 let end = try #require(ends[sender]?[id])
                 guard let message = try carried(sent, to: end.name) else { continue }
                 queue.append(
-                    (end.name, benches[end.name]?.give(.message(end.id, message.encoded)) ?? []))
+                    (end.name, harnesses[end.name]?.step(.message(end.id, message.encoded)) ?? []))
             }
         }
     }
@@ -82,7 +84,8 @@ private final class ReportNetwork {
         guard old.contains(author), let key = keys[author] else { return message }
         var content: ServerReport.Content = report.content
         content.declinesRelay = false
-        let signed = ServerReport(key: key, mesh: Bench.mesh, version: report.version, content)
+        let signed = ServerReport(
+            key: key, mesh: EngineHarness.mesh, version: report.version, content)
         return .report(age: age, signed.encoded)
     }
 }

@@ -19,7 +19,8 @@ import Testing
 
     private func presence(_ server: DataDirectory.Identity, _ wan: Presence.WAN) -> [UInt8] {
         let presence = Presence(
-            key: server.nodeKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
+            key: server.nodeKey, mesh: EngineHarness.mesh,
+            version: .init(incarnation: 1, counter: 1),
             status: .alive, wan: wan, priority: 9, port: 7374)
         return LinkMessage.gossip([.presence(presence, address: nil)]).encoded
     }
@@ -28,15 +29,16 @@ import Testing
     func `a site redials its seed only while the server behind it is broken`(wan: Presence.WAN) {
         let first = mesh.identity("one", site: "hq", central: true)
         let second = mesh.identity("two", site: "hq", central: true)
-        var bench = Bench(mesh.identity("own", key: Bench.key).certificate, seeds: [seed])
-        _ = bench.give(.known([KnownNode(second.certificate)]))
-        let (link, _) = bench.link(first.certificate, dialled: true)
+        var harness = EngineHarness(
+            mesh.identity("own", key: EngineHarness.key).certificate, seeds: [seed])
+        _ = harness.step(.known([KnownNode(second.certificate)]))
+        let (link, _) = harness.link(first.certificate, dialled: true)
         var times: [Int] = []
         for second in 1...120 {
-            _ = bench.give(.message(link, presence(first, wan)))
-            for case .dial(let address, let avoided) in bench.wait(1) {
+            _ = harness.step(.message(link, presence(first, wan)))
+            for case .dial(let address, let avoided) in harness.wait(1) {
                 #expect(address == seed && avoided == [first.certificate.node])
-                _ = bench.give(.dialAvoided(seed, first.certificate.node))
+                _ = harness.step(.dialAvoided(seed, first.certificate.node))
                 times.append(second)
             }
         }
@@ -47,65 +49,69 @@ import Testing
     func `a central server keeps an incoming link until its gateway has one`(dialled: Bool) {
         let gateway = mesh.identity("gateway", site: "hq", central: true)
         let shop: Certificate = mesh.identity("shop").certificate
-        var bench = Bench(
-            mesh.identity("own", site: "hq", central: true, key: Bench.key).certificate)
-        let (near, _) = bench.link(gateway.certificate, dialled: false)
-        _ = bench.give(.message(near, presence(gateway, .linked)))
-        let (far, _) = bench.link(shop, dialled: dialled)
-        #expect(bench.wait(0.2).closed == (dialled ? [far] : []))
+        var harness = EngineHarness(
+            mesh.identity("own", site: "hq", central: true, key: EngineHarness.key).certificate)
+        let (near, _) = harness.link(gateway.certificate, dialled: false)
+        _ = harness.step(.message(near, presence(gateway, .linked)))
+        let (far, _) = harness.link(shop, dialled: dialled)
+        #expect(harness.wait(0.2).closed == (dialled ? [far] : []))
         let vouch = Vouch(
-            key: gateway.nodeKey, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1),
-            subject: shop.node, .there)
-        _ = bench.give(.message(near, LinkMessage.gossip([.vouch(vouch)]).encoded))
-        #expect(bench.wait(0.2).closed == [far])
+            key: gateway.nodeKey, mesh: EngineHarness.mesh,
+            version: .init(incarnation: 1, counter: 1),
+            subject: shop.node, .reachable)
+        _ = harness.step(.message(near, LinkMessage.gossip([.vouch(vouch)]).encoded))
+        #expect(harness.wait(0.2).closed == [far])
     }
 
     @Test func `the centre passes a server's own addresses to its site and to no other`() {
-        var bench = Bench(mesh.identity("own", site: "hq", central: true).certificate)
+        var harness = EngineHarness(mesh.identity("own", site: "hq", central: true).certificate)
         let servers: [Certificate] = [
             mesh.identity("a"), mesh.identity("b"), mesh.identity("c", site: "s2"),
             mesh.identity("d", site: "hq", central: true),
         ].map(\.certificate)
-        let links: [LinkID] = servers.map { bench.link($0, dialled: false).0 }
+        let links: [LinkID] = servers.map { harness.link($0, dialled: false).0 }
         let message: [UInt8] = LinkMessage.addresses(servers[0].node, ["10.0.0.1:7374"]).encoded
-        let recipients: [[LinkID]] = links.map { bench.give(.message($0, message)).sent.map(\.id) }
+        let recipients: [[LinkID]] = links.map {
+            harness.step(.message($0, message)).sent.map(\.id)
+        }
         #expect(recipients == [[links[1], links[3]], [], [], [links[1]]])
     }
 
     @Test func `a server announces its addresses and dials the allowed ones of a neighbour`() throws
     {
-        let own: Certificate = mesh.identity("own", key: Bench.key).certificate
-        var bench = Bench(own)
-        _ = bench.give(.mayDial([try #require(IPNetwork("10.0.0.0/8"))]))
-        _ = bench.give(.listening(hosts: ["10.0.0.1"]))
+        let own: Certificate = mesh.identity("own", key: EngineHarness.key).certificate
+        var harness = EngineHarness(own)
+        _ = harness.step(.mayDial([try #require(IPNetwork("10.0.0.0/8"))]))
+        _ = harness.step(.listening(hosts: ["10.0.0.1"]))
         let centre: Certificate = mesh.identity("centre", site: "hq", central: true).certificate
-        let (link, effects) = bench.link(centre, dialled: true)
+        let (link, effects) = harness.link(centre, dialled: true)
         #expect(effects.sent.map(\.message).contains(.addresses(own.node, ["10.0.0.1:7374"])))
         let message = LinkMessage.addresses(
             mesh.identity("b").certificate.node,
             ["10.0.0.1:7374", "10.0.0.2:7374", "192.0.2.1:7374"])
-        _ = bench.give(.message(link, message.encoded))
-        #expect(bench.wait(3).dialled == ["10.0.0.2:7374"])
+        _ = harness.step(.message(link, message.encoded))
+        #expect(harness.wait(3).dialled == ["10.0.0.2:7374"])
     }
 
     @Test(arguments: ["10.0.0.1", "10.0.0.9"])
     func `a site is on the LAN only if it connects from its own address`(source: String) {
-        var bench = Bench(mesh.identity("own", site: "hq", central: true).certificate)
+        var harness = EngineHarness(mesh.identity("own", site: "hq", central: true).certificate)
         let shop: Certificate = mesh.identity("shop").certificate
-        let (link, _) = bench.link(shop, dialled: false, host: source)
-        _ = bench.give(.message(link, LinkMessage.addresses(shop.node, ["10.0.0.1:7374"]).encoded))
-        #expect(bench.engine.peers.map(\.origin.isLocal) == [source == "10.0.0.1"])
+        let (link, _) = harness.link(shop, dialled: false, host: source)
+        _ = harness.step(
+            .message(link, LinkMessage.addresses(shop.node, ["10.0.0.1:7374"]).encoded))
+        #expect(harness.engine.peers.map(\.origin.isLocal) == [source == "10.0.0.1"])
     }
 
     @Test(arguments: [false, true])
     func `a server repeats its addresses while it misses its neighbours`(hasNeighbour: Bool) {
-        let own: Certificate = mesh.identity("own", key: Bench.key).certificate
-        var bench = Bench(own, seeds: [seed])
-        _ = bench.give(.listening(hosts: ["10.0.0.1"]))
-        if hasNeighbour { _ = bench.give(.known([KnownNode(mesh.identity("b").certificate)])) }
-        _ = bench.link(mesh.identity("c", site: "hq", central: true).certificate, dialled: true)
+        let own: Certificate = mesh.identity("own", key: EngineHarness.key).certificate
+        var harness = EngineHarness(own, seeds: [seed])
+        _ = harness.step(.listening(hosts: ["10.0.0.1"]))
+        if hasNeighbour { _ = harness.step(.known([KnownNode(mesh.identity("b").certificate)])) }
+        _ = harness.link(mesh.identity("c", site: "hq", central: true).certificate, dialled: true)
         let message = LinkMessage.addresses(own.node, ["10.0.0.1:7374"])
-        let count: Int = bench.wait(15).sent.count { $0.message == message }
+        let count: Int = harness.wait(15).sent.count { $0.message == message }
         #expect(count == (hasNeighbour ? 1 : 0))
     }
 
@@ -123,7 +129,7 @@ import Testing
         for _ in 0..<30 {
             repeat { number += 1 } while slots.admit(number, from: "flood") != .refused
             var admitted: [UInt64] = []
-            for site in 0..<200 where waiting[site]?.due(now: now, linked: []) == [seed] {
+            for site in 0..<200 where waiting[site]?.takeDue(now: now, linked: []) == [seed] {
                 number += 1
                 if slots.admit(number, from: "balancer") == .refused {
                     waiting[site]?.failed(seed, DialFailure(.unreachable, "closed"), now: now)

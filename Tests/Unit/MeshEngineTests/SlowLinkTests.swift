@@ -23,36 +23,36 @@ import Testing
     }
 
     @Test func `stays up while bytes arrive, and no longer`() {
-        var bench = Bench(own)
-        let (id, _) = bench.link(centre, dialled: false)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(centre, dialled: false)
         var effects: [Effect] = []
-        for _ in 0..<10 { effects += bench.wait(10) + bench.give(.progress(id)) }
+        for _ in 0..<10 { effects += harness.wait(10) + harness.step(.progress(id)) }
         #expect(effects.closed.isEmpty)
-        effects = bench.wait(21)
+        effects = harness.wait(21)
         #expect(effects.closed.contains(id))
     }
 
     @Test func `derives its timeout from round trips and ignores one delayed pong`() throws {
-        var entropy = SeededGenerator(seed: 1)
+        var random = SeededGenerator(seed: 1)
         var now = Instant(nanoseconds: 0)
         var liveness = Liveness(now: now)
         for seconds in [2, 2, 15] {
-            liveness.hurry(now: now)
-            let ping = liveness.ping(isNear: false, EngineTuning(), &entropy, now: now)
+            liveness.expedite(now: now)
+            let ping = liveness.takeDuePing(isSameSite: false, EngineTuning(), &random, now: now)
             now = now.advanced(by: .seconds(seconds))
-            _ = liveness.pong(try #require(ping), now: now)
+            _ = liveness.receivedPong(try #require(ping), now: now)
         }
         #expect(liveness.roundTrip == .seconds(2))
         #expect(liveness.timeout(atLeast: .seconds(20)) == .seconds(80))
     }
 
     @Test func `pushes an order while another scope has used up the credit`() throws {
-        var bench = Bench(own)
-        _ = bench.link(centre, dialled: false, wireVersion: 2)
+        var harness = EngineHarness(own)
+        _ = harness.link(centre, dialled: false, wireVersion: 2)
         let backlog = try mesh.message(own, bytes: 60_000)
-        for _ in 0..<80 { _ = bench.give(.committed([backlog])) }
+        for _ in 0..<80 { _ = harness.step(.committed([backlog])) }
         let order = try mesh.message(own, in: try #require(Scope("orders@site/s1")))
-        let sent = bench.give(.committed([backlog, order])).sent.map(\.message)
+        let sent = harness.step(.committed([backlog, order])).sent.map(\.message)
         #expect(sent == [.commits(order.encoded)])
     }
 
@@ -64,7 +64,7 @@ import Testing
         for name in ["a", "b", "a", "b"] {
             let stream = outbox.next { _ in false }.stream
             #expect(stream?.scope?.namespace == name)
-            outbox.read(rest: stream)
+            outbox.didRead(rest: stream)
         }
     }
 
@@ -79,7 +79,7 @@ import Testing
     @Test func `treats only the turns that open a round as ordering barriers`() {
         let summary = SyncTurn([.summary([], .all)]).encoded
         let scopes = SyncTurn([.scopes([])]).encoded
-        let inStep = SyncTurn([.inStep([])]).encoded
+        let inStep = SyncTurn([.inSync([])]).encoded
         let turns: [LinkMessage] = [
             .syncTurn(summary), .syncAnswer(scopes), .syncAnswer(inStep), .syncTurn(scopes),
         ]
@@ -88,10 +88,10 @@ import Testing
 
     @Test(arguments: [UInt8(1), 2])
     func `is metered at the request of a version 2 peer`(version: UInt8) {
-        var bench = Bench(own)
-        let (id, _) = bench.link(centre, dialled: false, wireVersion: version)
-        _ = bench.give(.message(id, LinkMessage.metered.encoded))
-        let (early, late) = (bench.wait(170), bench.wait(15))
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(centre, dialled: false, wireVersion: version)
+        _ = harness.step(.message(id, LinkMessage.metered.encoded))
+        let (early, late) = (harness.wait(170), harness.wait(15))
         #expect(early.closed.isEmpty == (version == 2))
         #expect(late.closed.contains(id))
     }

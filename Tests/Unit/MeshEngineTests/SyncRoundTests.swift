@@ -17,83 +17,83 @@ private func session(_ role: SyncSession.Role) -> SyncSession {
 }
 
 private func outcome(
-    _ reply: SyncTurn = SyncTurn(), isInStep: Bool = false, held: Int = 0
+    _ reply: SyncTurn = SyncTurn(), isInSync: Bool = false, paused: Int = 0
 ) -> SyncSession.Outcome {
     var outcome = SyncSession.Outcome()
     outcome.reply = reply
-    outcome.isInStep = isInStep
-    outcome.held = held
+    outcome.isInSync = isInSync
+    outcome.pausedCount = paused
     return outcome
 }
 
 @Suite struct `The initiator of anti-entropy` {
-    private var asking = SyncInitiator(now: start)
-    private var entropy = SeededGenerator(seed: 1)
+    private var initiator = SyncInitiator(now: start)
+    private var random = SeededGenerator(seed: 1)
 
     /// Advances a round until it waits for the peer's `syncEnd`.
     private mutating func sendAll() {
-        asking.begin(now: start)
+        initiator.begin(now: start)
         #expect(
-            asking.compared(session(.initiator), outcome(), areAllEqual: false) == .wait)
-        asking.sentAll()
+            initiator.compared(session(.initiator), outcome(), areAllEqual: false) == .wait)
+        initiator.sentAll()
     }
 
     @Test mutating func `sends turns until both ends are equal, and then becomes idle`() {
-        asking.begin(now: start)
-        let turn = asking.compared(session(.initiator), outcome(summary), areAllEqual: false)
-        #expect(turn == .ask(summary))
-        guard case .answer = asking.answered(now: start) else {
+        initiator.begin(now: start)
+        let turn = initiator.compared(session(.initiator), outcome(summary), areAllEqual: false)
+        #expect(turn == .send(summary))
+        guard case .response = initiator.receiveResponse(now: start) else {
             Issue.record("expected the response to be accepted")
             return
         }
-        let end = asking.compared(
-            session(.initiator), outcome(isInStep: true), areAllEqual: true)
-        #expect(end == .rest)
-        asking.rest(tuning, &entropy, now: start)
-        #expect(asking.isResting)
+        let end = initiator.compared(
+            session(.initiator), outcome(isInSync: true), areAllEqual: true)
+        #expect(end == .idle)
+        initiator.scheduleNext(tuning, &random, now: start)
+        #expect(initiator.isIdle)
     }
 
     @Test mutating func `begins the next window of scopes at once after an equal one`() {
-        asking.begin(now: start)
-        let next = asking.compared(
-            session(.initiator), outcome(isInStep: true), areAllEqual: false)
+        initiator.begin(now: start)
+        let next = initiator.compared(
+            session(.initiator), outcome(isInSync: true), areAllEqual: false)
         #expect(next == .begin)
-        asking.begin(now: start)
-        #expect(asking.begun == 2)
+        initiator.begin(now: start)
+        #expect(initiator.roundsBegun == 2)
     }
 
     @Test mutating func `rejects an unsolicited response in every phase`() {
-        func isUnasked() -> Bool {
-            var copy = asking
-            if case .unasked = copy.answered(now: start) { return true }
+        func isUnsolicited() -> Bool {
+            var copy = initiator
+            if case .unsolicited = copy.receiveResponse(now: start) { return true }
             return false
         }
-        #expect(isUnasked())
-        asking.begin(now: start)
-        #expect(isUnasked())
-        _ = asking.compared(session(.initiator), outcome(), areAllEqual: false)
-        #expect(isUnasked())
-        asking.sentAll()
-        #expect(isUnasked())
+        #expect(isUnsolicited())
+        initiator.begin(now: start)
+        #expect(isUnsolicited())
+        _ = initiator.compared(session(.initiator), outcome(), areAllEqual: false)
+        #expect(isUnsolicited())
+        initiator.sentAll()
+        #expect(isUnsolicited())
     }
 
     @Test mutating func `accepts the peer's syncEnd once, and only after its own`() {
-        #expect(!value(asking.heardEnd()))
+        #expect(!value(initiator.receiveEnd()))
         sendAll()
-        #expect(value(asking.heardEnd()))
-        #expect(!value(asking.heardEnd()))
+        #expect(value(initiator.receiveEnd()))
+        #expect(!value(initiator.receiveEnd()))
     }
 
     @Test mutating func `repeats rounds while records arrive, up to a limit`() {
         var rounds = 0
         sendAll()
-        asking.moved()
-        #expect(value(asking.heardEnd()))
-        while asking.judged(tuning) == .begin {
+        initiator.receivedNewRecords()
+        #expect(value(initiator.receiveEnd()))
+        while initiator.ingestedAll(tuning) == .begin {
             rounds += 1
             sendAll()
-            asking.moved()
-            #expect(value(asking.heardEnd()))
+            initiator.receivedNewRecords()
+            #expect(value(initiator.receiveEnd()))
         }
         #expect(rounds == tuning.roundsMax - 1)
     }
@@ -104,11 +104,11 @@ private func outcome(
         var now = start
         for _ in 0..<12 {
             sendAll()
-            #expect(value(asking.heardEnd()))
-            #expect(asking.judged(tuning) == .rest)
-            asking.rest(tuning, &entropy, now: now)
+            #expect(value(initiator.receiveEnd()))
+            #expect(initiator.ingestedAll(tuning) == .idle)
+            initiator.scheduleNext(tuning, &random, now: now)
             let begin = now
-            while !asking.isDue(now: now) { now = now.advanced(by: .seconds(1)) }
+            while !initiator.isDue(now: now) { now = now.advanced(by: .seconds(1)) }
             pauses.append(now.since(begin))
         }
         #expect(pauses[0] <= tuning.syncInterval * 3)
@@ -119,40 +119,40 @@ private func outcome(
     @Test mutating func `does not back off for minutes after seconds of failed rounds`() {
         for second in 0..<12 {
             sendAll()
-            #expect(value(asking.heardEnd()))
-            #expect(asking.judged(tuning) == .rest)
-            asking.rest(tuning, &entropy, now: start.advanced(by: .seconds(second)))
+            #expect(value(initiator.receiveEnd()))
+            #expect(initiator.ingestedAll(tuning) == .idle)
+            initiator.scheduleNext(tuning, &random, now: start.advanced(by: .seconds(second)))
         }
-        #expect(asking.isDue(now: start.advanced(by: .seconds(60))))
+        #expect(initiator.isDue(now: start.advanced(by: .seconds(60))))
     }
 
     @Test mutating func `does not back off because of paused logs`() {
         let later = start.advanced(by: .seconds(3600))
         for _ in 0..<6 {
-            asking.begin(now: start)
-            _ = asking.compared(session(.initiator), outcome(held: 1), areAllEqual: false)
-            asking.sentAll()
-            #expect(value(asking.heardEnd()))
-            #expect(asking.judged(tuning) == .rest)
-            asking.rest(tuning, &entropy, now: later)
+            initiator.begin(now: start)
+            _ = initiator.compared(session(.initiator), outcome(paused: 1), areAllEqual: false)
+            initiator.sentAll()
+            #expect(value(initiator.receiveEnd()))
+            #expect(initiator.ingestedAll(tuning) == .idle)
+            initiator.scheduleNext(tuning, &random, now: later)
         }
-        #expect(asking.isDue(now: later.advanced(by: tuning.syncInterval * 2)))
+        #expect(initiator.isDue(now: later.advanced(by: tuning.syncInterval * 2)))
     }
 
     @Test mutating func `abandons an unanswered turn, and recognises its late response`() {
         let late = start.advanced(by: .seconds(31))
-        asking.begin(now: start)
-        #expect(!value(asking.giveUp(after: .seconds(30), now: late)), "a read has no timeout")
-        _ = asking.compared(session(.initiator), outcome(summary), areAllEqual: false)
-        #expect(value(asking.giveUp(after: .seconds(30), now: late)))
-        asking.rest(tuning, &entropy, now: late)
-        asking.begin(now: late)
-        _ = asking.compared(session(.initiator), outcome(summary), areAllEqual: false)
-        guard case .late = asking.answered(now: late) else {
+        initiator.begin(now: start)
+        #expect(!value(initiator.giveUp(after: .seconds(30), now: late)), "a read has no timeout")
+        _ = initiator.compared(session(.initiator), outcome(summary), areAllEqual: false)
+        #expect(value(initiator.giveUp(after: .seconds(30), now: late)))
+        initiator.scheduleNext(tuning, &random, now: late)
+        initiator.begin(now: late)
+        _ = initiator.compared(session(.initiator), outcome(summary), areAllEqual: false)
+        guard case .late = initiator.receiveResponse(now: late) else {
             Issue.record("the first response belongs to the abandoned round")
             return
         }
-        guard case .answer = asking.answered(now: late) else {
+        guard case .response = initiator.receiveResponse(now: late) else {
             Issue.record("the second response belongs to the current round")
             return
         }
@@ -161,65 +161,65 @@ private func outcome(
     @Test mutating func `abandons a round without syncEnd, and recognises the late one`() {
         let late = start.advanced(by: .seconds(31))
         sendAll()
-        #expect(value(asking.giveUp(after: .seconds(30), now: late)))
-        asking.rest(tuning, &entropy, now: late)
+        #expect(value(initiator.giveUp(after: .seconds(30), now: late)))
+        initiator.scheduleNext(tuning, &random, now: late)
         sendAll()
-        #expect(!value(asking.heardEnd()), "this ends the abandoned round")
-        #expect(value(asking.heardEnd()))
+        #expect(!value(initiator.receiveEnd()), "this ends the abandoned round")
+        #expect(value(initiator.receiveEnd()))
     }
 }
 
 @Suite struct `The responder of anti-entropy` {
-    private var answering = SyncResponder()
+    private var responder = SyncResponder()
     private let limits = EngineLimits()
 
     @Test mutating func `requires a summary as the first turn`() {
-        guard case .refused(.turnTooEarly) = answering.receive(SyncTurn(), limits: limits) else {
+        guard case .refused(.turnTooEarly) = responder.receive(SyncTurn(), limits: limits) else {
             Issue.record("expected a refusal before the summary")
             return
         }
-        guard case .begins = answering.receive(summary, limits: limits) else {
+        guard case .begins = responder.receive(summary, limits: limits) else {
             Issue.record("expected the summary to begin a round")
             return
         }
     }
 
     @Test mutating func `queues turns up to a limit, and responds in order`() {
-        _ = answering.receive(summary, limits: limits)
+        _ = responder.receive(summary, limits: limits)
         for _ in 0..<limits.turnsWaiting {
-            guard case .waits = answering.receive(SyncTurn(), limits: limits) else {
+            guard case .queued = responder.receive(SyncTurn(), limits: limits) else {
                 Issue.record("expected the turn to be queued")
                 return
             }
         }
-        guard case .refused(.turnsTooMany) = answering.receive(SyncTurn(), limits: limits) else {
+        guard case .refused(.turnsTooMany) = responder.receive(SyncTurn(), limits: limits) else {
             Issue.record("expected a refusal at the limit")
             return
         }
         for _ in 0..<limits.turnsWaiting {
-            guard case .goesOn = answering.answered(session(.responder), limits: limits) else {
+            guard case .continues = responder.responded(session(.responder), limits: limits) else {
                 Issue.record("expected the next queued turn")
                 return
             }
         }
-        let last = answering.answered(nil, limits: limits)
+        let last = responder.responded(nil, limits: limits)
         #expect(last.map { _ in false } ?? true)
-        #expect(answering.isResting)
+        #expect(responder.isIdle)
     }
 
     @Test mutating func `refuses a queued turn whose session has ended`() {
-        _ = answering.receive(summary, limits: limits)
-        _ = answering.receive(SyncTurn(), limits: limits)
-        guard case .refused(.turnTooEarly)? = answering.answered(nil, limits: limits) else {
+        _ = responder.receive(summary, limits: limits)
+        _ = responder.receive(SyncTurn(), limits: limits)
+        guard case .refused(.turnTooEarly)? = responder.responded(nil, limits: limits) else {
             Issue.record("the session had ended")
             return
         }
     }
 
     @Test mutating func `confirms each syncEnd, up to a limit`() {
-        for _ in 0..<limits.turnsWaiting { #expect(value(answering.heardEnd(limits: limits))) }
-        #expect(!value(answering.heardEnd(limits: limits)))
-        #expect(answering.sentAll() == limits.turnsWaiting)
-        #expect(answering.sentAll() == 0)
+        for _ in 0..<limits.turnsWaiting { #expect(value(responder.receiveEnd(limits: limits))) }
+        #expect(!value(responder.receiveEnd(limits: limits)))
+        #expect(responder.sentAll() == limits.turnsWaiting)
+        #expect(responder.sentAll() == 0)
     }
 }

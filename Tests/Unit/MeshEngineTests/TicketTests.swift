@@ -22,76 +22,76 @@ import Testing
         second = mesh.identity("till", serial: first.ticket.serial).certificate
     }
 
-    private func revocation(of card: Certificate, keepsTicket: Bool = false) -> Revocation {
+    private func revocation(of certificate: Certificate, keepsTicket: Bool = false) -> Revocation {
         Revocation(
-            of: card.node, created: 1, reason: "", cuts: [],
-            serials: keepsTicket ? [] : [card.ticket.serial], key: mesh.revoke,
+            of: certificate.node, created: 1, reason: "", cutoffs: [],
+            serials: keepsTicket ? [] : [certificate.ticket.serial], key: mesh.revoke,
             mesh: mesh.root.meshID)
     }
 
     @Test func `admits only the first server, and is reported to the second and the operator`() {
         for isFirstHigher in [false, true] {
             let (first, second) = isFirstHigher ? (second, first) : (first, second)
-            var bench = Bench(own)
-            _ = bench.link(first, dialled: false)
-            let (id, effects) = bench.link(second, dialled: false)
+            var harness = EngineHarness(own)
+            _ = harness.link(first, dialled: false)
+            let (id, effects) = harness.link(second, dialled: false)
             #expect(effects.sent.map(\.message) == [.certificate(first.encoded)])
             #expect(effects.closed == [id])
-            let double = TicketDouble(first: first, second: second)
-            #expect(bench.engine.doubles == [double])
-            #expect(bench.engine.membership.member(second.node) == nil)
-            #expect(bench.engine.membership.member(first.node)?.state == .alive)
+            let reuse = TicketReuse(first: first, second: second)
+            #expect(harness.engine.reusedTickets == [reuse])
+            #expect(harness.engine.membership.member(second.node) == nil)
+            #expect(harness.engine.membership.member(first.node)?.state == .alive)
             let notes = effects.filter {
-                if case .note(.ticketUsedTwice(double), _) = $0 { true } else { false }
+                if case .note(.ticketUsedTwice(reuse), _) = $0 { true } else { false }
             }
             #expect(notes.count == 1)
-            let (_, again) = bench.link(second, dialled: false)
+            let (_, again) = harness.link(second, dialled: false)
             #expect(again.closed.count == 1)
-            #expect(bench.engine.counters[.ticketUsedTwice] == 1)
-            #expect(bench.engine.counters[.linkTicketUsed] == 2)
+            #expect(harness.engine.counters[.ticketUsedTwice] == 1)
+            #expect(harness.engine.counters[.linkTicketUsed] == 2)
         }
     }
 
     @Test func `is detected from stored certificates after a restart`() {
-        var bench = Bench(own)
-        _ = bench.give(.known([KnownNode(second), KnownNode(first)]))
-        let (id, effects) = bench.link(first, dialled: false)
+        var harness = EngineHarness(own)
+        _ = harness.step(.known([KnownNode(second), KnownNode(first)]))
+        let (id, effects) = harness.link(first, dialled: false)
         #expect(effects.closed == [id])
-        #expect(bench.engine.doubles == [TicketDouble(first: second, second: first)])
+        #expect(harness.engine.reusedTickets == [TicketReuse(first: second, second: first)])
     }
 
     @Test func `admits neither server nor a later one once it is revoked`() {
-        var bench = Bench(own)
-        let (id, _) = bench.link(first, dialled: false)
-        _ = bench.link(second, dialled: false)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(first, dialled: false)
+        _ = harness.link(second, dialled: false)
         let document = revocation(of: second)
-        let effects = bench.give(.revoked([document]))
+        let effects = harness.step(.revoked([document]))
         #expect(effects.sent.map(\.message) == [.revocation(document.encoded)])
         #expect(effects.closed == [id])
-        #expect(bench.engine.doubles == [])
+        #expect(harness.engine.reusedTickets == [])
         let third = mesh.identity("till", serial: first.ticket.serial).certificate
-        let (last, turned) = bench.link(third, dialled: false)
-        #expect(turned.sent.map(\.message) == [.revocation(document.encoded)])
-        #expect(turned.closed == [last])
-        #expect(bench.engine.membership.member(third.node) == nil)
+        let (last, rejection) = harness.link(third, dialled: false)
+        #expect(rejection.sent.map(\.message) == [.revocation(document.encoded)])
+        #expect(rejection.closed == [last])
+        #expect(harness.engine.membership.member(third.node) == nil)
     }
 
     @Test func `admits the other server if a revocation names one and spares the ticket`() {
         for isFirst in [true, false] {
-            var bench = Bench(own)
-            let (id, _) = bench.link(first, dialled: false)
-            _ = bench.link(second, dialled: false)
+            var harness = EngineHarness(own)
+            let (id, _) = harness.link(first, dialled: false)
+            _ = harness.link(second, dialled: false)
             let document = revocation(of: isFirst ? first : second, keepsTicket: true)
-            let effects = bench.give(.revoked([document]))
+            let effects = harness.step(.revoked([document]))
             #expect(effects.closed == (isFirst ? [id] : []))
-            #expect(bench.engine.doubles == [])
+            #expect(harness.engine.reusedTickets == [])
             let stays = isFirst ? second : first
-            if isFirst { #expect(bench.link(stays, dialled: false).1.closed == []) }
-            #expect(bench.engine.membership.member(stays.node)?.state == .alive)
+            if isFirst { #expect(harness.link(stays, dialled: false).1.closed == []) }
+            #expect(harness.engine.membership.member(stays.node)?.state == .alive)
             // The result is the same after a restart, whichever node is restored first.
-            var next = Bench(own)
-            _ = next.give(.revoked([document]))
-            _ = next.give(.known([KnownNode(first), KnownNode(second)]))
+            var next = EngineHarness(own)
+            _ = next.step(.revoked([document]))
+            _ = next.step(.known([KnownNode(first), KnownNode(second)]))
             #expect(next.link(stays, dialled: false).1.closed == [])
         }
     }
@@ -100,10 +100,10 @@ import Testing
         let key = TestMesh.key(45, 4)
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
-        var bench = Bench(own)
-        _ = bench.give(.known([KnownNode(new, earlier: [old])]))
+        var harness = EngineHarness(own)
+        _ = harness.step(.known([KnownNode(new, earlier: [old])]))
         let thief = mesh.identity("old", serial: old.ticket.serial).certificate
-        #expect(bench.link(thief, dialled: false).1.closed.count == 1)
+        #expect(harness.link(thief, dialled: false).1.closed.count == 1)
     }
 
     @Test func `that is revoked lets its first user join again with a new ticket`() {
@@ -111,39 +111,39 @@ import Testing
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
         let thief = mesh.identity("old", serial: old.ticket.serial).certificate
-        var bench = Bench(own)
-        let (id, _) = bench.link(old, dialled: false)
-        #expect(bench.give(.revoked([revocation(of: thief)])).closed == [id])
-        #expect(bench.engine.membership.member(old.node)?.state == .revoked)
-        _ = bench.give(.linkDown(id, reason: .transport("closed")))
-        #expect(bench.link(new, dialled: false).1.closed == [])
-        #expect(bench.engine.membership.member(new.node)?.state == .alive)
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(old, dialled: false)
+        #expect(harness.step(.revoked([revocation(of: thief)])).closed == [id])
+        #expect(harness.engine.membership.member(old.node)?.state == .revoked)
+        _ = harness.step(.linkDown(id, reason: .transport("closed")))
+        #expect(harness.link(new, dialled: false).1.closed == [])
+        #expect(harness.engine.membership.member(new.node)?.state == .alive)
     }
 
     @Test func `that is revoked costs no memory for further identities`() {
-        var bench = Bench(own)
-        _ = bench.give(.revoked([revocation(of: second)]))
+        var harness = EngineHarness(own)
+        _ = harness.step(.revoked([revocation(of: second)]))
         for _ in 0..<50 {
             let minted = mesh.identity("till", serial: first.ticket.serial).certificate
-            #expect(bench.link(minted, dialled: false).1.closed.count == 1)
+            #expect(harness.link(minted, dialled: false).1.closed.count == 1)
         }
-        #expect(bench.engine.roster.revocations.count == 1)
-        #expect(bench.engine.membership.members.isEmpty)
+        #expect(harness.engine.roster.revocations.count == 1)
+        #expect(harness.engine.membership.members.isEmpty)
     }
 
     @Test func `makes peers back off from dialling the rejected server`() {
-        var bench = Bench(own)
-        _ = bench.link(first, dialled: false)
-        var effects = bench.give(.beaconReceived(second.node, Incarnation(1), address: "h:7374"))
+        var harness = EngineHarness(own)
+        _ = harness.link(first, dialled: false)
+        var effects = harness.step(.beaconReceived(second.node, Incarnation(1), address: "h:7374"))
         var count = 0
         for tick in 0..<60 {
             for _ in effects.dialled {
                 count += 1
-                _ = bench.link(second, dialled: true)
+                _ = harness.link(second, dialled: true)
             }
-            effects = bench.wait(2)
+            effects = harness.wait(2)
             if tick.isMultiple(of: 2) {
-                effects += bench.give(
+                effects += harness.step(
                     .beaconReceived(second.node, Incarnation(1), address: "h:7374"))
             }
         }
@@ -154,43 +154,43 @@ import Testing
         let key = TestMesh.key(44, 4)
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
-        var bench = Bench(own)
-        _ = bench.give(.known([KnownNode(old)]))
-        let (id, _) = bench.link(new, dialled: false)
+        var harness = EngineHarness(own)
+        _ = harness.step(.known([KnownNode(old)]))
+        let (id, _) = harness.link(new, dialled: false)
         let thief = mesh.identity("old", serial: old.ticket.serial).certificate
-        let effects = bench.give(.revoked([revocation(of: thief)]))
+        let effects = harness.step(.revoked([revocation(of: thief)]))
         #expect(!effects.closed.contains(id))
-        #expect(bench.engine.membership.member(new.node)?.state == .alive)
+        #expect(harness.engine.membership.member(new.node)?.state == .alive)
     }
 
     @Test func `that is revoked makes its first user close its links too`() {
-        var bench = Bench(first)
-        let (id, _) = bench.link(own, dialled: false)
+        var harness = EngineHarness(first)
+        let (id, _) = harness.link(own, dialled: false)
         let document = revocation(of: second)
-        let effects = bench.give(.revoked([document]))
+        let effects = harness.step(.revoked([document]))
         #expect(effects.closed == [id])
-        let isRevoked = bench.engine.isRevoked
+        let isRevoked = harness.engine.isRevoked
         #expect(isRevoked)
     }
 
     @Test func `makes the rejected server back off once it learns of the reuse`() {
-        func dials(_ isShown: Bool) -> Int {
-            var bench = Bench(second)
+        func dials(_ isInformed: Bool) -> Int {
+            var harness = EngineHarness(second)
             var count = 0
-            var effects = bench.give(.beaconReceived(own.node, Incarnation(1), address: "h:7374"))
+            var effects = harness.step(.beaconReceived(own.node, Incarnation(1), address: "h:7374"))
             for _ in 0..<30 {
                 for _ in effects.dialled {
                     count += 1
-                    let (id, _) = bench.link(own, dialled: true)
-                    if isShown { _ = bench.give(.certificate(id, first)) }
-                    _ = bench.give(.linkDown(id, reason: .transport("closed")))
+                    let (id, _) = harness.link(own, dialled: true)
+                    if isInformed { _ = harness.step(.certificate(id, first)) }
+                    _ = harness.step(.linkDown(id, reason: .transport("closed")))
                 }
-                effects = bench.wait(2)
+                effects = harness.wait(2)
             }
             return count
         }
-        let (told, untold) = (dials(true), dials(false))
-        #expect(told > 0)
-        #expect(told * 3 < untold)
+        let (informed, uninformed) = (dials(true), dials(false))
+        #expect(informed > 0)
+        #expect(informed * 3 < uninformed)
     }
 }

@@ -8,11 +8,11 @@ import Testing
 @Suite struct `The peer view` {
     @Test func `shows the wire version of the current link`() throws {
         let mesh = try TestMesh()
-        var bench = Bench(mesh.identity("a", site: "s1").certificate)
+        var harness = EngineHarness(mesh.identity("a", site: "s1").certificate)
         let peer = mesh.identity("b", site: "s1").certificate
         for version: UInt8 in [1, 2, 1] {
-            _ = bench.link(peer, dialled: false, wireVersion: version)
-            let shown = bench.engine.peers.map(\.wireVersion)
+            _ = harness.link(peer, dialled: false, wireVersion: version)
+            let shown = harness.engine.peers.map(\.wireVersion)
             #expect(shown == [version])
         }
     }

@@ -5,87 +5,91 @@ import Synchronization
 import Testing
 
 /// Records the hosts whose connections were evicted.
-private final class Gone: Sendable {
+private final class EvictionLog: Sendable {
     private let names = Mutex<[String]>([])
     var all: [String] { names.withLock { $0 } }
 
-    func note(_ name: String) { names.withLock { $0.append(name) } }
+    func record(_ name: String) { names.withLock { $0.append(name) } }
 }
 
 @Suite struct `The connection limiter` {
-    private let gone = Gone()
+    private let evicted = EvictionLog()
 
-    private func connections(known: Int = 8, strangers: Int = 4) -> Connections {
-        Connections(
-            known: Allowance(total: known) {}, strangers: strangers, turnedAway: {})
+    private func connections(authenticated: Int = 8, anonymous: Int = 4) -> ConnectionLimiter {
+        ConnectionLimiter(
+            quota: Quota(total: authenticated) {}, anonymousLimit: anonymous, onEviction: {})
     }
 
-    private func enter(
-        _ connections: Connections, _ one: One, _ host: Int, isKnown: Bool = false
+    private func connect(
+        _ connections: ConnectionLimiter, _ channel: FakeChannel, _ host: Int, isLocal: Bool = false
     ) -> Bool {
-        connections.enter(ObjectIdentifier(one), of: "\(host)", isKnown: isKnown) { [gone] in
-            gone.note("\(host)")
+        connections.add(ObjectIdentifier(channel), of: "\(host)", isLocal: isLocal) { [evicted] in
+            evicted.record("\(host)")
         }
     }
 
-    private final class One {}
+    private final class FakeChannel {}
 
     @Test func `keeps authenticated connections during a flood of unauthenticated ones`() {
         let connections = connections()
-        let app = One()
-        #expect(enter(connections, app, 1))
-        #expect(connections.greet(ObjectIdentifier(app)))
-        let strangers = (2..<1000).map { _ in One() }
-        for (number, one) in strangers.enumerated() { #expect(enter(connections, one, number + 2)) }
-        #expect(gone.all.count == 994)
-        #expect(!gone.all.contains("1"))
+        let app = FakeChannel()
+        #expect(connect(connections, app, 1))
+        #expect(connections.markAuthenticated(ObjectIdentifier(app)))
+        let anonymous = (2..<1000).map { _ in FakeChannel() }
+        for (number, channel) in anonymous.enumerated() {
+            #expect(connect(connections, channel, number + 2))
+        }
+        #expect(evicted.all.count == 994)
+        #expect(!evicted.all.contains("1"))
         // Another app gets in although the unauthenticated pool is full.
-        let late = One()
-        #expect(enter(connections, late, 1000))
-        #expect(connections.greet(ObjectIdentifier(late)))
-        #expect(!gone.all.contains("1000"))
+        let late = FakeChannel()
+        #expect(connect(connections, late, 1000))
+        #expect(connections.markAuthenticated(ObjectIdentifier(late)))
+        #expect(!evicted.all.contains("1000"))
         // An evicted connection cannot authenticate any more.
-        #expect(!connections.greet(ObjectIdentifier(strangers[0])))
+        #expect(!connections.markAuthenticated(ObjectIdentifier(anonymous[0])))
     }
 
     @Test func `evicts from the host with the most connections`() {
         let connections = connections()
-        let all = (0..<6).map { _ in One() }
-        #expect(enter(connections, all[0], 1))
-        for one in all[1...] { #expect(enter(connections, one, 2)) }
-        #expect(gone.all == ["2", "2"])
-        #expect(connections.greet(ObjectIdentifier(all[0])))
-        #expect(!connections.greet(ObjectIdentifier(all[1])))
+        let all = (0..<6).map { _ in FakeChannel() }
+        #expect(connect(connections, all[0], 1))
+        for channel in all[1...] { #expect(connect(connections, channel, 2)) }
+        #expect(evicted.all == ["2", "2"])
+        #expect(connections.markAuthenticated(ObjectIdentifier(all[0])))
+        #expect(!connections.markAuthenticated(ObjectIdentifier(all[1])))
     }
 
     @Test func `frees the quota of a closed connection`() {
         let connections = connections()
         for _ in 1...100 {
-            let one = One()
-            #expect(enter(connections, one, 1))
-            #expect(connections.greet(ObjectIdentifier(one)))
-            #expect(connections.greet(ObjectIdentifier(one)))
-            connections.leave(ObjectIdentifier(one))
+            let channel = FakeChannel()
+            #expect(connect(connections, channel, 1))
+            #expect(connections.markAuthenticated(ObjectIdentifier(channel)))
+            #expect(connections.markAuthenticated(ObjectIdentifier(channel)))
+            connections.remove(ObjectIdentifier(channel))
         }
         // One host gets at most half of the quota of 8.
-        let all = (1...5).map { _ in One() }
-        for (number, one) in all.enumerated() {
-            #expect(enter(connections, one, 1))
-            #expect(connections.greet(ObjectIdentifier(one)) == (number < 4))
+        let all = (1...5).map { _ in FakeChannel() }
+        for (number, channel) in all.enumerated() {
+            #expect(connect(connections, channel, 1))
+            #expect(connections.markAuthenticated(ObjectIdentifier(channel)) == (number < 4))
         }
-        #expect(gone.all == [])
+        #expect(evicted.all == [])
         // Removing a connection twice, as happens after an eviction, is harmless.
-        for one in all { connections.leave(ObjectIdentifier(one)) }
-        for one in all { connections.leave(ObjectIdentifier(one)) }
-        #expect(enter(connections, all[0], 1, isKnown: true))
+        for channel in all { connections.remove(ObjectIdentifier(channel)) }
+        for channel in all { connections.remove(ObjectIdentifier(channel)) }
+        #expect(connect(connections, all[0], 1, isLocal: true))
     }
 
     @Test func `charges a loopback connection to the quota immediately`() {
         let connections = connections()
-        let (known, strangers) = ((1...5).map { _ in One() }, (1...4).map { _ in One() })
-        for (number, one) in known.enumerated() {
-            #expect(enter(connections, one, 1, isKnown: true) == (number < 4))
+        let (authenticated, anonymous) = (
+            (1...5).map { _ in FakeChannel() }, (1...4).map { _ in FakeChannel() }
+        )
+        for (number, channel) in authenticated.enumerated() {
+            #expect(connect(connections, channel, 1, isLocal: true) == (number < 4))
         }
-        for one in strangers { #expect(enter(connections, one, 2)) }
+        for channel in anonymous { #expect(connect(connections, channel, 2)) }
     }
 }

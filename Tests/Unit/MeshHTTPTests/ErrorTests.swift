@@ -7,9 +7,9 @@ import Testing
 @Suite struct `The error catalogue` {
     /// The rows of the table in Errors.md, by error code.
     private func rows() throws -> [String: [String]] {
-        let top = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+        let repository = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        let article = top.appending(path: "Sources/Documentation/Reference/Errors.md")
+        let article = repository.appending(path: "Sources/Documentation/Reference/Errors.md")
         let rows = try String(contentsOf: article, encoding: .utf8)
             .split(separator: "\n").filter { $0.hasPrefix("| `") }
             .map { line in
@@ -24,7 +24,7 @@ import Testing
         for code in ErrorCode.allCases {
             let entry = code.entry
             let row = try #require(rows[code.rawValue])
-            let again =
+            let advice =
                 switch entry.again {
                 case .changed: "fix the request"
                 case .same: "retry"
@@ -33,7 +33,7 @@ import Testing
                 }
             #expect(row[1] == "\(entry.status)" && row[2] == entry.meaning, "\(code)")
             let effect = entry.remains == .nothing ? "none" : "unknown"
-            #expect(row[3] == effect && row[4] == again, "\(code)")
+            #expect(row[3] == effect && row[4] == advice, "\(code)")
         }
     }
 

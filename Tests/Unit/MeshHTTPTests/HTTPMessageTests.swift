@@ -11,7 +11,7 @@ import Synchronization
 import Testing
 
 @Suite("Encoding and parsing of HTTP messages")
-struct AnswerTests {
+struct HTTPMessageTests {
     private static let texts = [
         "plain", "a/b \"quoted\" \\ back", "line\nfeed\r\ttab\u{8}\u{c}\u{1}\u{1f}", "süß 🥐 \u{7f}",
         "\u{2028}",
@@ -33,12 +33,12 @@ struct AnswerTests {
         var writer = JSONWriter()
         page.write(to: &writer)
         #expect(writer.bytes == Array(try MeshJSON.encode(page)))
-        let answer = WriteView(
+        let written = WriteView(
             etags: [text, "b"], sequences: [1, 2], ack: "site:2", reached: false,
             durableOn: [text], ask: "/x")
         writer = JSONWriter()
-        answer.write(to: &writer)
-        #expect(writer.bytes == Array(try MeshJSON.encode(answer)))
+        written.write(to: &writer)
+        #expect(writer.bytes == Array(try MeshJSON.encode(written)))
     }
 
     @Test(
@@ -95,10 +95,10 @@ struct AnswerTests {
             #"{"1":1,"2":2,"3":3,"4":4,"5":5,"6":6,"7":7,"8":8,"9":9,"10":10}"#,
             String(repeating: "[", count: 32) + String(repeating: "]", count: 32),
         ])
-    func takesJSON(text: String) throws { try StrictJSON.check(Array(text.utf8)) }
+    func acceptsJSON(text: String) throws { try StrictJSON.check(Array(text.utf8)) }
 
     @Test("A duplicate member is rejected in a large object too")
-    func findsLateTwins() {
+    func rejectsLateDuplicate() {
         let members = (0..<12).map { "\"m\($0)\":0" } + ["\"m9\":1"]
         #expect(throws: StrictJSON.Failure.self) {
             try StrictJSON.check(Array("{\(members.joined(separator: ","))}".utf8))
@@ -112,14 +112,14 @@ struct AnswerTests {
     }
 
     @Test("A shared response is compressed once for each coding", arguments: [5000, 200_000])
-    func sharesCodedBodies(byteCount: Int) async throws {
+    func sharesCompressedBodies(byteCount: Int) async throws {
         var response = Response(
             status: .ok, body: .bytes(ByteBuffer(repeating: 7, count: byteCount)))
-        response.codedBodies = CodedBodies()
+        response.compressedBodies = CompressedBodies()
         for (coding, magic) in [("gzip", 0x1f as UInt8), ("zstd", 0x28)] {
             let request = try request("/", [("Host", "h"), ("Accept-Encoding", coding)])
             let sent = Mutex(ByteBuffer())
-            switch response.coded(for: request).body {
+            switch response.compressed(for: request).body {
             case .bytes(let buffer): sent.withLock { $0 = buffer }
             case .stream(let produce):
                 try await produce(
@@ -129,7 +129,7 @@ struct AnswerTests {
             #expect(first.readableBytesView.first == magic)
             var changed = response
             changed.body = .bytes(ByteBuffer(repeating: 8, count: byteCount))
-            let second = changed.coded(for: request)
+            let second = changed.compressed(for: request)
             #expect(second.headers[.contentEncoding] == coding)
             if case .bytes(first) = second.body {} else { Issue.record("it was compressed again") }
         }
@@ -137,19 +137,19 @@ struct AnswerTests {
 
     @Test("A target is split into path and query, in origin form and absolute form")
     func splitsTargets() throws {
-        let one = try request("/v1/records/a%20b?limit=3&after=x%2Fy", [("Host", "h:1")])
-        #expect(one.path == "/v1/records/a%20b")
-        #expect(one.parameter("limit") == "3")
-        #expect(one.parameter("after") == "x/y")
-        #expect(one.parameter("none") == nil)
-        let whole = try request("http://other:2/v1?q=1", [("Host", "h:1")])
-        #expect(whole.path == "/v1")
-        #expect(whole.authority == "other:2")
+        let relative = try request("/v1/records/a%20b?limit=3&after=x%2Fy", [("Host", "h:1")])
+        #expect(relative.path == "/v1/records/a%20b")
+        #expect(relative.parameter("limit") == "3")
+        #expect(relative.parameter("after") == "x/y")
+        #expect(relative.parameter("none") == nil)
+        let absolute = try request("http://other:2/v1?q=1", [("Host", "h:1")])
+        #expect(absolute.path == "/v1")
+        #expect(absolute.authority == "other:2")
         #expect(try request("http://other", [("Host", "h")]).path == "/")
     }
 
     @Test("A request without a host, or with two, is refused")
-    func wantsOneHost() {
+    func requiresOneHost() {
         #expect(throws: HTTPFailure.self) { try request("/", []) }
         #expect(throws: HTTPFailure.self) { try request("/", [("Host", "a"), ("host", "b")]) }
     }

@@ -34,6 +34,6 @@ import Testing
         ("*/*", false), ("", false),
     ])
     func `finds a media type listed with a nonzero weight`(field: String, isNamed: Bool) {
-        #expect(Accept.names("application/x-ndjson", in: field) == isNamed)
+        #expect(Accept.lists("application/x-ndjson", in: field) == isNamed)
     }
 }

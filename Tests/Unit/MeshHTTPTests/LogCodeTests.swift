@@ -6,9 +6,10 @@ import Testing
 
 @Suite struct `The reference of log codes` {
     @Test func `lists every code with its level and subsystem`() throws {
-        let top = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        let repository = URL(filePath: #filePath).deletingLastPathComponent()
+            .deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent()
-        let article = top.appending(path: "Sources/Documentation/Reference/Logs.md")
+        let article = repository.appending(path: "Sources/Documentation/Reference/Logs.md")
         var listed: [String: String] = [:]
         for line in try String(contentsOf: article, encoding: .utf8).split(separator: "\n") {
             let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
@@ -20,7 +21,7 @@ import Testing
         }
         let codes = Dictionary(
             uniqueKeysWithValues: LogCode.allCases.map {
-                ($0.rawValue, "\($0.level) \($0.part)")
+                ($0.rawValue, "\($0.level) \($0.subsystem)")
             })
         #expect(listed == codes)
     }

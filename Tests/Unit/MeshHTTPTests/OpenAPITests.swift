@@ -21,8 +21,8 @@ import Testing
             for (method, operation) in operations {
                 let name = "\(method) \(path)"
                 #expect(operation["summary"] as? String != "", "\(name)")
-                let answers = operation["responses"] as? [String: Any]
-                #expect(answers?.keys.contains { $0.hasPrefix("2") } == true, "\(name)")
+                let responses = operation["responses"] as? [String: Any]
+                #expect(responses?.keys.contains { $0.hasPrefix("2") } == true, "\(name)")
             }
         }
     }

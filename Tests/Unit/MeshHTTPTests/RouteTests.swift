@@ -22,10 +22,10 @@ import Testing
     }
 
     private func overlap(_ first: PathTemplate, _ second: PathTemplate) -> Bool {
-        patterns(of: first).contains { one in
+        patterns(of: first).contains { pattern in
             patterns(of: second).contains { other in
-                one.count == other.count
-                    && zip(one, other).allSatisfy { $0 == nil || $1 == nil || $0 == $1 }
+                pattern.count == other.count
+                    && zip(pattern, other).allSatisfy { $0 == nil || $1 == nil || $0 == $1 }
             }
         }
     }

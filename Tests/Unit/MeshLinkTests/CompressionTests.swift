@@ -16,29 +16,31 @@ import Testing
     }
 
     /// Incompressible bytes that depend only on the seed.
-    private func noise(_ count: Int, _ seed: UInt64) -> [UInt8] {
+    private func randomBytes(_ count: Int, _ seed: UInt64) -> [UInt8] {
         var generator = SeededGenerator(seed: seed)
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
     }
 
-    private func packing() throws -> Packing { Packing(try #require(Zstd())) }
+    private func compressor() throws -> MessageCompressor {
+        MessageCompressor(try #require(Zstd()))
+    }
 
     @Test func `are decoded or refused as the independent test vectors specify`() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("Vectors/packed.txt")
-        var (packing, name, message, cases) = (try packing(), "", [UInt8](), 0)
+        var (compressor, name, message, cases) = (try compressor(), "", [UInt8](), 0)
         for line in try String(contentsOf: path, encoding: .utf8).split(separator: "\n")
         where !line.hasPrefix("#") {
             let parts = line.split(separator: ":", maxSplits: 1).map(String.init)
             let value = parts[1].trimmingCharacters(in: .whitespaces)
             switch parts[0] {
             case "case":
-                (packing, name, cases) = (try self.packing(), value, cases + 1)
+                (compressor, name, cases) = (try self.compressor(), value, cases + 1)
             case "message": message = try #require(Hex.decode(value))
             default:
-                let plain = try? packing.unpack(message)
-                let isAsSaid = plain == (value == "refused" ? nil : Hex.decode(value))
-                #expect(isAsSaid, "\(name)")
+                let plain = try? compressor.decompress(message)
+                let isExpected = plain == (value == "refused" ? nil : Hex.decode(value))
+                #expect(isExpected, "\(name)")
             }
         }
         #expect(cases == 19)
@@ -46,35 +48,36 @@ import Testing
 
     @Test(.enabled(if: runsSlowTests))
     func `round-trip for random sequences of types and sizes`() throws {
-        var (sender, receiver) = (try packing(), try packing())
+        var (sender, receiver) = (try compressor(), try compressor())
         var generator = SeededGenerator(seed: 7)
         var shorter = 0
         for number in 0..<600 {
             let size =
                 [0, 1, 100, 300, 5000, 70_000, 200_000].randomElement(using: &generator) ?? 0
-            let text = Hex.encode(noise(size / 2, UInt64.random(in: 0..<40, using: &generator)))
+            let text = Hex.encode(
+                randomBytes(size / 2, UInt64.random(in: 0..<40, using: &generator)))
             let message: [UInt8] =
                 switch Int.random(in: 0..<6, using: &generator) {
                 case 0: [38] + text.utf8
                 case 1: [1] + text.utf8
                 case 2: commits("b", text.utf8)
-                case 3: commits("a", noise(size, UInt64(number)))
+                case 3: commits("a", randomBytes(size, UInt64(number)))
                 default: commits("a", text.utf8)
                 }
-            let packed = sender.pack(message)
-            #expect(packed.count <= message.count)
-            shorter += packed.count < message.count ? 1 : 0
-            #expect(try receiver.unpack(packed) == message)
+            let compressed = sender.compress(message)
+            #expect(compressed.count <= message.count)
+            shorter += compressed.count < message.count ? 1 : 0
+            #expect(try receiver.decompress(compressed) == message)
         }
         #expect(shorter > 200)
     }
 
     @Test func `use earlier messages of the same scope as a dictionary`() throws {
-        var sender = try packing()
-        let text = noise(2000, 1)
-        #expect(sender.pack(commits("menu", text)).count > 2000)
-        #expect(sender.pack(commits("menu", text + text)).count < 2200)
-        #expect(sender.pack(commits("menu", text)).count < 100)
+        var sender = try compressor()
+        let text = randomBytes(2000, 1)
+        #expect(sender.compress(commits("menu", text)).count > 2000)
+        #expect(sender.compress(commits("menu", text + text)).count < 2200)
+        #expect(sender.compress(commits("menu", text)).count < 100)
     }
 
     /// An attacker who can write one scope and observe lengths must learn nothing about another.
@@ -82,40 +85,41 @@ import Testing
     func `have a length independent of other scopes`(namespace: String, site: String?) throws {
         var lengths: Set<Int> = []
         for secret: UInt64 in 1...2 {
-            var sender = try packing()
-            _ = sender.pack(commits("prices", at: "s2", noise(500, secret) + noise(500, secret)))
-            let guess = noise(500, 1) + [UInt8](repeating: 0, count: 500)
-            lengths.insert(sender.pack(commits(namespace, at: site, guess)).count)
+            var sender = try compressor()
+            _ = sender.compress(
+                commits("prices", at: "s2", randomBytes(500, secret) + randomBytes(500, secret)))
+            let guess = randomBytes(500, 1) + [UInt8](repeating: 0, count: 500)
+            lengths.insert(sender.compress(commits(namespace, at: site, guess)).count)
         }
         #expect(lengths.count == 1)
     }
 
     @Test func `are refused if they refer to bytes beyond the window`() throws {
         let codec = try #require(Zstd())
-        for (between, isGood) in [(20_000, true), (31_500, false), (40_000, false)] {
-            var (sender, receiver) = (try packing(), try packing())
-            let far = commits("menu", noise(200, 1) + noise(200, 1))
-            let next = commits("menu", noise(between, 2))
-            let again = commits("menu", noise(200, 1))
-            _ = try receiver.unpack(sender.pack(far))
+        for (between, isInWindow) in [(20_000, true), (31_500, false), (40_000, false)] {
+            var (sender, receiver) = (try compressor(), try compressor())
+            let oldest = commits("menu", randomBytes(200, 1) + randomBytes(200, 1))
+            let next = commits("menu", randomBytes(between, 2))
+            let again = commits("menu", randomBytes(200, 1))
+            _ = try receiver.decompress(sender.compress(oldest))
             let frame = try #require(
-                codec.compress(next + [UInt8](repeating: 0, count: 2000), after: far[...]))
+                codec.compress(next + [UInt8](repeating: 0, count: 2000), after: oldest[...]))
             let padded = next + [UInt8](repeating: 0, count: 2000)
-            #expect(try receiver.unpack([57, 2] + frame) == padded)
-            let last = try #require(codec.compress(again, after: (far + padded)[...]))
+            #expect(try receiver.decompress([57, 2] + frame) == padded)
+            let last = try #require(codec.compress(again, after: (oldest + padded)[...]))
             #expect(last.count < 100, "the frame refers to the first message")
-            #expect((try? receiver.unpack([57, 2] + last)) == (isGood ? again : nil))
+            #expect((try? receiver.decompress([57, 2] + last)) == (isInWindow ? again : nil))
         }
     }
 
     @Test func `are not used if the ratio would exceed the receiver's limit`() throws {
-        var (sender, receiver) = (try packing(), try packing())
+        var (sender, receiver) = (try compressor(), try compressor())
         let zeros = commits("menu", [UInt8](repeating: 0, count: 500_000))
-        #expect(sender.pack(zeros) == zeros)
-        let text = commits("menu", [UInt8](repeating: 0, count: 200) + noise(10, 1))
-        let packed = sender.pack(text)
-        #expect(packed.count < text.count)
-        #expect(try receiver.unpack(packed) == text)
+        #expect(sender.compress(zeros) == zeros)
+        let text = commits("menu", [UInt8](repeating: 0, count: 200) + randomBytes(10, 1))
+        let compressed = sender.compress(text)
+        #expect(compressed.count < text.count)
+        #expect(try receiver.decompress(compressed) == text)
     }
 
     @Test func `are used only between two sites, and only if both ends offer compression`() throws {
@@ -124,17 +128,18 @@ import Testing
             ("s2", (true, true), true), ("s1", (true, true), false), ("s2", (true, false), false),
             ("s2", (false, true), false),
         ] {
-            var pair = Pair(
+            var pair = LinkPair(
                 try TestMesh(), site: site,
                 codecs: (offers.0 ? Zstd() : nil, offers.1 ? Zstd() : nil))
             try pair.run()
             for isForward in [true, false] {
-                let sealed =
-                    isForward ? try pair.dialler.seal(message) : try pair.listener.seal(message)
-                #expect((sealed.count < 500) == isShorter, "\(site) \(offers)")
+                let encrypted =
+                    isForward
+                    ? try pair.dialler.encrypt(message) : try pair.listener.encrypt(message)
+                #expect((encrypted.count < 500) == isShorter, "\(site) \(offers)")
                 let events =
                     isForward
-                    ? try pair.listener.receive(sealed) : try pair.dialler.receive(sealed)
+                    ? try pair.listener.receive(encrypted) : try pair.dialler.receive(encrypted)
                 guard case .message(let received)? = events.first else {
                     Issue.record("no message was delivered")
                     continue
@@ -145,9 +150,9 @@ import Testing
     }
 
     @Test func `close the link if they are corrupt`() throws {
-        var pair = Pair(try TestMesh(), site: "s2", codecs: (Zstd(), Zstd()))
+        var pair = LinkPair(try TestMesh(), site: "s2", codecs: (Zstd(), Zstd()))
         try pair.run()
-        let sealed = try pair.dialler.seal([57, 0, 1, 2, 3])
-        #expect(throws: LinkError.badPacking) { try pair.listener.receive(sealed) }
+        let encrypted = try pair.dialler.encrypt([57, 0, 1, 2, 3])
+        #expect(throws: LinkError.badPacking) { try pair.listener.receive(encrypted) }
     }
 }

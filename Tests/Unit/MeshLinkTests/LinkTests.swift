@@ -59,13 +59,13 @@ struct VectorFile {
 }
 
 /// Both ends of a link, connected in memory.
-struct Pair: ~Copyable {
+struct LinkPair: ~Copyable {
     var dialler: LinkMachine
     var listener: LinkMachine
-    var heard: (dialler: [[UInt8]], listener: [[UInt8]]) = ([], [])
+    var received: (dialler: [[UInt8]], listener: [[UInt8]]) = ([], [])
     var wireVersions: [UInt8] = []
     var established: Int { wireVersions.count }
-    var taken: (dialler: RootDocument?, listener: RootDocument?) = (nil, nil)
+    var newRoots: (dialler: RootDocument?, listener: RootDocument?) = (nil, nil)
     var ended: (dialler: LinkError?, listener: LinkError?) = (nil, nil)
 
     init(
@@ -108,9 +108,9 @@ struct Pair: ~Copyable {
         var toDialler: [[UInt8]] = []
         var number = 0
         while !toListener.isEmpty || !toDialler.isEmpty {
-            let (right, left) = (toListener, toDialler)
+            let (forward, backward) = (toListener, toDialler)
             (toListener, toDialler) = ([], [])
-            for var bytes in right {
+            for var bytes in forward {
                 change(number, &bytes)
                 number += 1
                 var events = try listener.receive(bytes)
@@ -119,14 +119,14 @@ struct Pair: ~Copyable {
                     switch event {
                     case .send(let reply): toDialler.append(reply)
                     case .established(let peer): wireVersions.append(peer.wireVersion)
-                    case .message(let message): heard.listener.append(message)
-                    case .settling: break
-                    case .newRoot(let root): taken.listener = root
+                    case .message(let message): received.listener.append(message)
+                    case .transferringRoot: break
+                    case .newRoot(let root): newRoots.listener = root
                     case .ended(let error): ended.listener = error
                     }
                 }
             }
-            for var bytes in left {
+            for var bytes in backward {
                 change(number, &bytes)
                 number += 1
                 var events = try dialler.receive(bytes)
@@ -135,9 +135,9 @@ struct Pair: ~Copyable {
                     switch event {
                     case .send(let reply): toListener.append(reply)
                     case .established(let peer): wireVersions.append(peer.wireVersion)
-                    case .message(let message): heard.dialler.append(message)
-                    case .settling: break
-                    case .newRoot(let root): taken.dialler = root
+                    case .message(let message): received.dialler.append(message)
+                    case .transferringRoot: break
+                    case .newRoot(let root): newRoots.dialler = root
                     case .ended(let error): ended.dialler = error
                     }
                 }
@@ -148,17 +148,17 @@ struct Pair: ~Copyable {
 
 @Suite struct `A link` {
     @Test func `is established between two servers of one mesh`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         try pair.run()
         #expect(pair.established == 2)
     }
 
     @Test func `carries messages of any length up to the limit`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         try pair.run()
         for count in [0, 1, 65_518, 65_519, 200_000, LinkSpecification.messageBytesMax] {
             let message = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
-            for event in try pair.listener.receive(try pair.dialler.seal(message)) {
+            for event in try pair.listener.receive(try pair.dialler.encrypt(message)) {
                 guard case .message(let received) = event else { continue }
                 #expect(received == message)
             }
@@ -166,11 +166,11 @@ struct Pair: ~Copyable {
     }
 
     @Test func `keeps working after a rekey`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         try pair.run()
         for number in 0..<(LinkSpecification.framesPerKey + 3) {
             let events = try pair.listener.receive(
-                try pair.dialler.seal([UInt8(truncatingIfNeeded: number)]))
+                try pair.dialler.encrypt([UInt8(truncatingIfNeeded: number)]))
             #expect(events.count == 1)
         }
     }
@@ -178,11 +178,11 @@ struct Pair: ~Copyable {
     @Test func `fails when any byte of the handshake is changed`() throws {
         let mesh = try TestMesh()
         var lengths: [Int] = []
-        var probe = Pair(mesh)
+        var probe = LinkPair(mesh)
         try probe.run { _, bytes in lengths.append(bytes.count) }
         for (message, length) in lengths.enumerated() {
             for index in stride(from: 0, to: length, by: 7) {
-                var pair = Pair(mesh)
+                var pair = LinkPair(mesh)
                 var failed = false
                 do throws(LinkError) {
                     try pair.run { number, bytes in if number == message { bytes[index] ^= 0x40 } }
@@ -195,45 +195,46 @@ struct Pair: ~Copyable {
 
     @Test func `with another mesh fails before its certificate is shown`() throws {
         let other = try TestMesh(seed: 9)
-        var pair = Pair(try TestMesh(), other: other)
+        var pair = LinkPair(try TestMesh(), other: other)
         #expect(throws: LinkError.handshake(.notAuthentic)) { try pair.run() }
     }
 
     @Test func `with another secret fails at the first message`() throws {
         let secret = MeshSecret(epoch: 1, value: TestMesh.bytes(66, 6))
-        var pair = Pair(try TestMesh(), secret: secret)
+        var pair = LinkPair(try TestMesh(), secret: secret)
         #expect(throws: LinkError.handshake(.notAuthentic)) { try pair.run() }
     }
 
     @Test func `reports an unknown epoch of the mesh secret`() throws {
-        var pair = Pair(try TestMesh(), secret: MeshSecret(epoch: 9, value: TestMesh.bytes(66, 6)))
+        var pair = LinkPair(
+            try TestMesh(), secret: MeshSecret(epoch: 9, value: TestMesh.bytes(66, 6)))
         #expect(throws: LinkError.unknownEpoch(1)) { try pair.run() }
     }
 
     @Test func `to the server itself is refused`() throws {
-        var pair = Pair(try TestMesh(), same: true)
+        var pair = LinkPair(try TestMesh(), same: true)
         #expect(throws: LinkError.selfConnect) { try pair.run() }
     }
 
     @Test func `fails with a stolen certificate but the wrong key`() throws {
-        var pair = Pair(try TestMesh(), wrongKey: true)
+        var pair = LinkPair(try TestMesh(), wrongKey: true)
         #expect(throws: LinkError.keyMismatch) { try pair.run() }
     }
 
     @Test(arguments: ["GET / HTTP/1.1\r\n", "\u{16}\u{3}\u{1}\u{2}\u{0}"])
     func `is closed at the first bytes of another protocol`(text: String) throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         #expect(throws: LinkError.notAPeer) { _ = try pair.listener.receive(Array(text.utf8)) }
     }
 
     @Test func `is closed when no version is common`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         let bytes = LinkSpecification.magic + [7, 9, 1, 0, 0, 0, 0, 0]
         #expect(throws: LinkError.noCommonVersion(7, 9)) { _ = try pair.listener.receive(bytes) }
     }
 
     @Test func `is closed by a handshake message beyond its limit`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         let preamble = LinkSpecification.magic + [1, 1, 1, 0, 0, 0, 0, 0]
         #expect(throws: LinkError.badLength(65_535)) {
             _ = try pair.listener.receive(preamble + [0xff, 0xff])
@@ -253,10 +254,10 @@ struct Pair: ~Copyable {
 
     @Test func `is closed by a frame that is changed, repeated, reordered or empty`() throws {
         for fault in 0..<4 {
-            var pair = Pair(try TestMesh())
+            var pair = LinkPair(try TestMesh())
             try pair.run()
-            let one = try pair.dialler.seal([1, 2, 3])
-            let two = try pair.dialler.seal([4, 5, 6])
+            let one = try pair.dialler.encrypt([1, 2, 3])
+            let two = try pair.dialler.encrypt([4, 5, 6])
             let bytes: [UInt8]
             switch fault {
             case 0: bytes = one.dropLast() + [one[one.count - 1] ^ 1]
@@ -272,18 +273,18 @@ struct Pair: ~Copyable {
     }
 
     @Test func `accepts a frame that arrives byte by byte`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         try pair.run()
-        let sealed = try pair.dialler.seal([1, 2, 3])
+        let encrypted = try pair.dialler.encrypt([1, 2, 3])
         var messages = 0
-        for byte in sealed { messages += try pair.listener.receive([byte]).count }
+        for byte in encrypted { messages += try pair.listener.receive([byte]).count }
         #expect(messages == 1)
     }
 
     @Test func `neither sends nor accepts a message before the handshake`() throws {
-        var pair = Pair(try TestMesh())
+        var pair = LinkPair(try TestMesh())
         #expect(throws: LinkError.unexpected("a message before the handshake")) {
-            _ = try pair.dialler.seal([1])
+            _ = try pair.dialler.encrypt([1])
         }
         // A data frame is rejected where a handshake message is expected.
         let frame: [UInt8] = [0, 64] + [UInt8](repeating: 7, count: 64)

@@ -5,7 +5,7 @@ import MeshCrypto
 import MeshLink
 import Testing
 
-private func noise(_ count: Int, seed: UInt64 = 1, mask: UInt8 = 255) -> [UInt8] {
+private func randomBytes(_ count: Int, seed: UInt64 = 1, mask: UInt8 = 255) -> [UInt8] {
     var random = SeededGenerator(seed: seed)
     return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) & mask }
 }
@@ -17,14 +17,14 @@ private func records(_ namespace: String, _ body: [UInt8]) -> [UInt8] {
 }
 
 /// Two multiplexers on a rate-limited link with an unlimited queue, in virtual time.
-private final class Line {
+private final class SimulatedPath {
     var sender: Multiplexer
     var receiver: Multiplexer
     private(set) var delivered: [[UInt8]] = []
     private let rate: Int
     private let delay = Duration.seconds(1)
     private var now = Instant(nanoseconds: 0)
-    private var free = Instant(nanoseconds: 0)
+    private var idleAt = Instant(nanoseconds: 0)
     private var forward: [(at: Instant, bytes: [UInt8])] = []
     private var back: [(at: Instant, bytes: [UInt8])] = []
 
@@ -37,8 +37,8 @@ private final class Line {
     func run(seconds: Int) throws {
         for _ in 0..<seconds * 20 {
             while let bytes = sender.next(now: now) {
-                free = max(free, now).advanced(by: .seconds(bytes.count) / rate)
-                forward.append((free.advanced(by: delay), bytes))
+                idleAt = max(idleAt, now).advanced(by: .seconds(bytes.count) / rate)
+                forward.append((idleAt.advanced(by: delay), bytes))
             }
             while let bytes = receiver.next(now: now) {
                 back.append((now.advanced(by: delay), bytes))
@@ -59,64 +59,65 @@ private final class Line {
 @Suite struct `A multiplexer` {
     @Test func `sends control, policies, scopes in turn and then content`() throws {
         let messages: [[UInt8]] = [
-            [38] + noise(9000), records("backlog", noise(90_000)), records("backlog", [1]),
-            records("orders", noise(5000)), records("_mesh", noise(9000)),
+            [38] + randomBytes(9000), records("backlog", randomBytes(90_000)),
+            records("backlog", [1]),
+            records("orders", randomBytes(5000)), records("_mesh", randomBytes(9000)),
             LinkMessage.syncEnd.encoded,
             LinkMessage.ping(LinkMessage.orderedPing).encoded, LinkMessage.ping(7).encoded,
         ]
-        let line = Line()
-        for message in messages { line.sender.send(message) }
-        try line.run(seconds: 30)
+        let path = SimulatedPath()
+        for message in messages { path.sender.send(message) }
+        try path.run(seconds: 30)
         #expect(
-            line.delivered.compactMap { messages.firstIndex(of: $0) } == [7, 4, 3, 1, 2, 5, 6, 0])
-        #expect(line.sender.bytesQueued == 0)
+            path.delivered.compactMap { messages.firstIndex(of: $0) } == [7, 4, 3, 1, 2, 5, 6, 0])
+        #expect(path.sender.bytesQueued == 0)
     }
 
     @Test(arguments: [4000, 8000, 32_000])
     func `saturates the link without letting its queue grow`(rate: Int) throws {
-        let line = Line(bytesPerSecond: rate)
-        let backlog = records("backlog", noise(rate * 10))
-        for _ in 0..<20 { line.sender.send(backlog) }
-        try line.run(seconds: 100)
-        #expect(line.delivered.count == 9)
-        line.sender.send(records("orders", [1]))
-        try line.run(seconds: 12)
-        #expect(line.delivered.contains(records("orders", [1])))
+        let path = SimulatedPath(bytesPerSecond: rate)
+        let backlog = records("backlog", randomBytes(rate * 10))
+        for _ in 0..<20 { path.sender.send(backlog) }
+        try path.run(seconds: 100)
+        #expect(path.delivered.count == 9)
+        path.sender.send(records("orders", [1]))
+        try path.run(seconds: 12)
+        #expect(path.delivered.contains(records("orders", [1])))
     }
 
     @Test(arguments: [UInt8(0), 15, 255])
     func `delivers more scopes than it has slots, at any compression ratio`(mask: UInt8) throws {
-        let line = Line(bytesPerSecond: 1_000_000)
-        let messages = (0..<20).map { records("n\($0)", noise($0 * 3001, mask: mask)) }
-        for message in messages { line.sender.send(message) }
-        try line.run(seconds: 60)
-        #expect(line.delivered.compactMap { messages.firstIndex(of: $0) }.sorted() == Array(0..<20))
+        let path = SimulatedPath(bytesPerSecond: 1_000_000)
+        let messages = (0..<20).map { records("n\($0)", randomBytes($0 * 3001, mask: mask)) }
+        for message in messages { path.sender.send(message) }
+        try path.run(seconds: 60)
+        #expect(path.delivered.compactMap { messages.firstIndex(of: $0) }.sorted() == Array(0..<20))
     }
 
     @Test(arguments: [true, false])
     func `delivers a large message over short-lived links only by resuming`(resumes: Bool) throws {
-        let body = noise(300_000)
+        let body = randomBytes(300_000)
         var retained = RetainedBlocks()
         var hasArrived = false
         for attempt: UInt8 in 0..<8 where !hasArrived {
-            let line = Line(salt: attempt)
-            if resumes { line.receiver.resume(from: retained.take(of: .zero)) }
-            try line.run(seconds: 2)
-            let message = records("products", noise(Int(attempt), seed: 9) + body)
-            line.sender.send(message)
-            try line.run(seconds: 10)
-            retained.keep(line.receiver.remainder, of: .zero)
-            hasArrived = line.delivered == [message]
+            let path = SimulatedPath(salt: attempt)
+            if resumes { path.receiver.resume(from: retained.take(of: .zero)) }
+            try path.run(seconds: 2)
+            let message = records("products", randomBytes(Int(attempt), seed: 9) + body)
+            path.sender.send(message)
+            try path.run(seconds: 10)
+            retained.keep(path.receiver.remainder, of: .zero)
+            hasArrived = path.delivered == [message]
         }
         #expect(hasArrived == resumes)
     }
 
     @Test func `evicts the retained blocks of the peer that left first`() throws {
-        let line = Line()
-        line.sender.send(records("products", noise(90_000)))
-        try line.run(seconds: 5)
-        let blocks = line.receiver.remainder
-        var reader = WireReader(noise(32))
+        let path = SimulatedPath()
+        path.sender.send(records("products", randomBytes(90_000)))
+        try path.run(seconds: 5)
+        let blocks = path.receiver.remainder
+        var reader = WireReader(randomBytes(32))
         let other: NodeID = try reader.bytes32()
         var retained = RetainedBlocks(limit: blocks.count)
         for peer in [.zero, other] { retained.keep(blocks, of: peer) }
@@ -126,7 +127,7 @@ private final class Line {
 
     @Test func `rejects invalid input`() {
         let large: [UInt8] = [69, 0, 0, 0] + [UInt8](repeating: 38, count: 600_000)
-        let hashes: [UInt8] = [73, 100] + noise(800)
+        let hashes: [UInt8] = [73, 100] + randomBytes(800)
         let cases: [([[UInt8]], LinkError)] = [
             ([[69, 8, 0, 0]], .badMessage(.invalid("fragment header"))),
             ([[69, 0, 0, 3]], .badMessage(.invalid("fragment encoding"))),
@@ -138,10 +139,10 @@ private final class Line {
             (Array(repeating: hashes, count: 21), .badLength(2100)),
         ]
         for (messages, error) in cases {
-            let line = Line()
+            let path = SimulatedPath()
             #expect(throws: error) {
                 for bytes in messages {
-                    _ = try line.receiver.receive(bytes, now: Instant(nanoseconds: 0))
+                    _ = try path.receiver.receive(bytes, now: Instant(nanoseconds: 0))
                 }
             }
         }

@@ -12,24 +12,24 @@ import Testing
 /// allowlist of the signatures by retired keys that remain valid.
 @Suite struct `A link between two versions of the root document` {
     /// The allowlist entries that keep both ends' certificates valid.
-    private func listed(_ mesh: TestMesh) -> [Digest] {
+    private func allowlistEntries(_ mesh: TestMesh) -> [Digest] {
         let other = TestMesh.copy(of: mesh)
         return [other.identity("a"), other.identity("b", site: "s2")].map {
-            Honours.name(of: $0.certificate.ticket.body, for: .ticket)
+            Allowlist.entry(of: $0.certificate.ticket.body, for: .ticket)
         }
     }
 
     @Test(arguments: [false, true])
-    func `transfers the newer document instead of being established`(dialled: Bool) throws {
+    func `transfers the newer document instead of being established`(isDiallerOlder: Bool) throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
-        var pair = Pair(mesh, roots: dialled ? (mesh.root, new) : (new, mesh.root))
+        var pair = LinkPair(mesh, roots: isDiallerOlder ? (mesh.root, new) : (new, mesh.root))
         try pair.run()
         #expect(pair.established == 0)
-        #expect((dialled ? pair.taken.dialler : pair.taken.listener) == new)
-        #expect((dialled ? pair.taken.listener : pair.taken.dialler) == nil)
-        #expect((dialled ? pair.ended.dialler : pair.ended.listener) == .rootWasTaken(2))
-        #expect((dialled ? pair.ended.listener : pair.ended.dialler) == .rootIsOlder(1))
+        #expect((isDiallerOlder ? pair.newRoots.dialler : pair.newRoots.listener) == new)
+        #expect((isDiallerOlder ? pair.newRoots.listener : pair.newRoots.dialler) == nil)
+        #expect((isDiallerOlder ? pair.ended.dialler : pair.ended.listener) == .rootWasTaken(2))
+        #expect((isDiallerOlder ? pair.ended.listener : pair.ended.dialler) == .rootIsOlder(1))
     }
 
     private func entries(_ count: Int) -> [Digest] {
@@ -39,19 +39,19 @@ import Testing
     @Test(arguments: [(16_384, 3), (40_000, 4)] as [(Int, UInt8)])
     func `sends a long allowlist to a peer that supports it`(count: Int, wire: UInt8) throws {
         let (mesh, list) = (try TestMesh(), entries(count + 1))
-        let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: list.dropLast())
-        var pair = Pair(mesh, roots: (mesh.root, new), versions: (1...wire, 1...4))
+        let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)], allowlist: list.dropLast())
+        var pair = LinkPair(mesh, roots: (mesh.root, new), versions: (1...wire, 1...4))
         try pair.run()
-        let received = pair.taken.dialler
+        let received = pair.newRoots.dialler
         let taken = try #require(received)
-        #expect(list.filter { !taken.honours.contains($0) } == [list[count]])
+        #expect(list.filter { !taken.allowlist.contains($0) } == [list[count]])
     }
 
     @Test func `names a peer that is too old for the allowlist`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(
-            enrol: [TestMesh.key(90, 1)], honours: listed(mesh) + entries(16_383))
-        var pair = Pair(mesh, roots: (mesh.root, new), versions: (1...3, 1...4))
+            enrol: [TestMesh.key(90, 1)], allowlist: allowlistEntries(mesh) + entries(16_383))
+        var pair = LinkPair(mesh, roots: (mesh.root, new), versions: (1...3, 1...4))
         #expect(throws: LinkError.self) { try pair.run() }
         #expect(pair.ended.listener == .rootTooLarge(peer: "s1/a", program: "9"))
     }
@@ -60,9 +60,10 @@ import Testing
         let mesh = try TestMesh()
         let fork = try mesh.rotated(enrol: [TestMesh.key(90, 2)]).next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
-            enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], honours: Honours(entries(8000)),
+            enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [],
+            allowlist: Allowlist(entries(8000)),
             signers: mesh.roots)
-        var pair = Pair(mesh, roots: (try mesh.rotated(enrol: [TestMesh.key(90, 1)]), fork))
+        var pair = LinkPair(mesh, roots: (try mesh.rotated(enrol: [TestMesh.key(90, 1)]), fork))
         var byteCount = 0
         #expect(throws: LinkError.root("it is not a successor of this server's version")) {
             try pair.run { _, bytes in byteCount += bytes.count }
@@ -72,23 +73,25 @@ import Testing
 
     @Test func `validates certificates against the document if both ends have the same`() throws {
         let mesh = try TestMesh()
-        let stands = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh))
-        var pair = Pair(mesh, roots: (stands, stands))
+        let allowing = try mesh.rotated(
+            enrol: [TestMesh.key(90, 1)], allowlist: allowlistEntries(mesh))
+        var pair = LinkPair(mesh, roots: (allowing, allowing))
         try pair.run()
         #expect(pair.established == 2)
         let retired = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
-        pair = Pair(mesh, roots: (retired, retired))
+        pair = LinkPair(mesh, roots: (retired, retired))
         #expect(throws: LinkError.certificate("\(TrustError.retiredEnrolKey)")) { try pair.run() }
     }
 
     @Test func `sends the allowlist to a peer that has the document without it`() throws {
         let mesh = try TestMesh()
-        let whole = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh))
-        let alone = try RootDocument(decoding: whole.encoded)
-        #expect(!alone.isWhole)
-        var pair = Pair(mesh, roots: (alone, whole))
+        let complete = try mesh.rotated(
+            enrol: [TestMesh.key(90, 1)], allowlist: allowlistEntries(mesh))
+        let withoutAllowlist = try RootDocument(decoding: complete.encoded)
+        #expect(!withoutAllowlist.hasAllowlist)
+        var pair = LinkPair(mesh, roots: (withoutAllowlist, complete))
         try pair.run()
-        #expect(pair.taken.dialler == whole)
+        #expect(pair.newRoots.dialler == complete)
         #expect(pair.established == 0)
     }
 
@@ -97,22 +100,22 @@ import Testing
         let mine = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
         let fork = try mesh.rotated(enrol: [TestMesh.key(90, 2)]).next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
-            enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], honours: Honours([]),
+            enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], allowlist: Allowlist([]),
             signers: mesh.roots)
-        var pair = Pair(mesh, roots: (mine, fork))
+        var pair = LinkPair(mesh, roots: (mine, fork))
         #expect(throws: LinkError.root("it is not a successor of this server's version")) {
             try pair.run()
         }
-        #expect(pair.taken.dialler == nil)
+        #expect(pair.newRoots.dialler == nil)
     }
 
     @Test func `fails if the documents have the same version but differ`() throws {
         let mesh = try TestMesh()
-        var pair = Pair(
+        var pair = LinkPair(
             mesh,
             roots: (
-                try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh)),
-                try mesh.rotated(enrol: [TestMesh.key(90, 2)], honours: listed(mesh))
+                try mesh.rotated(enrol: [TestMesh.key(90, 1)], allowlist: allowlistEntries(mesh)),
+                try mesh.rotated(enrol: [TestMesh.key(90, 2)], allowlist: allowlistEntries(mesh))
             ))
         #expect(throws: LinkError.root("its version 2 differs from this server's")) {
             try pair.run()
@@ -122,11 +125,11 @@ import Testing
     @Test func `refuses a document that was modified in transit`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
-        var pair = Pair(mesh, roots: (mesh.root, new))
+        var pair = LinkPair(mesh, roots: (mesh.root, new))
         #expect(throws: LinkError.badFrame) {
             try pair.run { number, bytes in if number == 5 { bytes[40] ^= 1 } }
         }
-        #expect(pair.taken.dialler == nil)
+        #expect(pair.newRoots.dialler == nil)
     }
 }
 
@@ -166,17 +169,17 @@ import Testing
         var (toListener, toDialler, found): ([UInt8], [UInt8], [UInt32]) = (
             dialler.opening(), [], []
         )
-        func carry(_ events: [LinkMachine.Event], _ bytes: inout [UInt8]) {
+        func collect(_ events: [LinkMachine.Event], _ bytes: inout [UInt8]) {
             for event in events {
                 if case .send(let more) = event { bytes += more }
                 if case .established(let peer) = event { found.append(peer.epoch) }
             }
         }
         while !toListener.isEmpty || !toDialler.isEmpty {
-            let (right, left) = (toListener, toDialler)
+            let (forward, backward) = (toListener, toDialler)
             (toListener, toDialler) = ([], [])
-            if !right.isEmpty { carry(try listener.receive(right), &toDialler) }
-            if !left.isEmpty { carry(try dialler.receive(left), &toListener) }
+            if !forward.isEmpty { collect(try listener.receive(forward), &toDialler) }
+            if !backward.isEmpty { collect(try dialler.receive(backward), &toListener) }
         }
         return found
     }
@@ -193,15 +196,15 @@ import Testing
         let (one, other) = (secrets([(2, 2)]), secrets([(2, 9)]))
         #expect(throws: LinkError.handshake(.notAuthentic)) { try epochs(one, other) }
         let address = try #require(Address(host: "10.0.0.1", port: 7374))
-        var choice = EpochChoice()
-        #expect(choice.back(address, of: 2) == 0)
-        choice.ended(address, .turnedAway)
-        #expect(choice.back(address, of: 2) == 1)
+        var selector = EpochSelector()
+        #expect(selector.epochsBack(address, of: 2) == 0)
+        selector.recordResult(address, .turnedAway)
+        #expect(selector.epochsBack(address, of: 2) == 1)
         #expect(try epochs(one, other, back: 1) == [1, 1])
-        choice.ended(address, .turnedAway)
-        #expect(choice.back(address, of: 2) == 0)
-        choice.ended(address, .turnedAway)
-        choice.ended(address, nil)
-        #expect(choice.back(address, of: 2) == 0)
+        selector.recordResult(address, .turnedAway)
+        #expect(selector.epochsBack(address, of: 2) == 0)
+        selector.recordResult(address, .turnedAway)
+        selector.recordResult(address, nil)
+        #expect(selector.epochsBack(address, of: 2) == 0)
     }
 }

@@ -10,7 +10,7 @@ import Testing
         for dialler in ranges {
             for listener in ranges {
                 guard let highest = Set(dialler).intersection(listener).max() else { continue }
-                var pair = Pair(try TestMesh(), versions: (dialler, listener))
+                var pair = LinkPair(try TestMesh(), versions: (dialler, listener))
                 try pair.run()
                 let agreed = pair.wireVersions
                 #expect(agreed == [highest, highest])
@@ -20,7 +20,7 @@ import Testing
 
     @Test(arguments: [[0], [1], [0, 1]])
     func `cannot be downgraded in transit`(preambles: [Int]) throws {
-        var pair = Pair(try TestMesh(), versions: (1...2, 1...2))
+        var pair = LinkPair(try TestMesh(), versions: (1...2, 1...2))
         #expect(throws: LinkError.handshake(.notAuthentic)) {
             try pair.run { number, bytes in if preambles.contains(number) { bytes[5] = 1 } }
         }

@@ -47,7 +47,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(table.overlay.count == 3 && table.suspectOrAway == [id(1)])
         table.setState(.left, of: id(1), now: at(2))
         #expect(table.overlay.count == 2 && table.suspectOrAway.isEmpty)
-        #expect(table.roll.neighbours == [id(2)] && table.roll.gone == [id(1)])
+        #expect(table.summary.neighbours == [id(2)] && table.summary.departed == [id(1)])
     }
 
     @Test(arguments: [0, 1] as [UInt8])
@@ -77,7 +77,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     init() {
         for number in [1, 2] as [UInt8] {
             detector.add(id(number), now: at(0))
-            keys.send(to: id(number), under: TestMesh.bytes(number, 1))
+            keys.setSendKey(for: id(number), using: TestMesh.bytes(number, 1))
         }
     }
 
@@ -138,7 +138,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 
     private func recipients(_ rumour: Rumour, except sender: NodeID? = nil) -> Set<NodeID> {
         let effects = Gossip.flood(rumour, except: sender, table: makeTable(linked: [1, 2, 7, 9]))
-        return Set(effects.compactMap { if case .tell(let node, _) = $0 { node } else { nil } })
+        return Set(effects.compactMap { if case .gossip(let node, _) = $0 { node } else { nil } })
     }
 
     @Test func `floods a presence to all who may know it but its subject and its sender`() {
@@ -179,7 +179,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     private func vouch(_ counter: UInt64) -> Vouch {
         Vouch(
             key: key(1), mesh: mesh, version: .init(incarnation: 1, counter: counter),
-            subject: id(9), .there)
+            subject: id(9), .reachable)
     }
 
     @Test mutating func `follows its reporter, and is vouched for once per change`() throws {
@@ -189,7 +189,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         verdicts.append(try review())
         _ = remote.removeReporter(id(8))
         verdicts.append(try review())
-        #expect(verdicts.map(\.vouch?.word) == [.there, nil, .silent, .gone])
+        #expect(verdicts.map(\.vouch?.status) == [.reachable, nil, .silent, .unreachable])
         #expect(verdicts.map(\.state) == [.alive, .alive, .alive, .away])
         #expect(verdicts.map(\.isDoubtful) == [false, false, true, true])
     }

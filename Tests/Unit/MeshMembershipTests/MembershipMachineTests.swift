@@ -19,21 +19,21 @@ private func key(_ number: UInt8) -> SigningKey { SigningKey(seed: Blake2b.hash(
 private let mesh: MeshID = TestMesh.bytes(9, 9)
 
 @Suite struct `A suspicion` {
-    private func lasting(_ accusers: [ShortID], witnesses: Int) -> Duration {
+    private func timeout(_ accusers: [ShortID], witnesses: Int) -> Duration {
         var suspicion = Suspicion()
         for accuser in accusers { _ = suspicion.accuse(by: accuser, tuning) }
         return suspicion.timeout(scale: 1, witnesses: witnesses, tuning)
     }
 
     @Test func `times out sooner with more accusers, down to a minimum`() {
-        let alone = lasting([1], witnesses: 8)
+        let alone = timeout([1], witnesses: 8)
         #expect(alone == tuning.suspicion * tuning.suspicionFactor)
-        let shared = lasting([1, 2], witnesses: 8)
+        let shared = timeout([1, 2], witnesses: 8)
         #expect(shared < alone)
-        #expect(lasting([1, 2, 3, 4], witnesses: 8) == tuning.suspicion)
-        #expect(lasting([1, 2, 3, 4, 5, 6, 7], witnesses: 8) == tuning.suspicion)
+        #expect(timeout([1, 2, 3, 4], witnesses: 8) == tuning.suspicion)
+        #expect(timeout([1, 2, 3, 4, 5, 6, 7], witnesses: 8) == tuning.suspicion)
         // Without other members there are no confirmations to wait for.
-        #expect(lasting([1], witnesses: 0) == tuning.suspicion)
+        #expect(timeout([1], witnesses: 0) == tuning.suspicion)
     }
 
     @Test func `counts each accuser once, until the accusers are cleared`() {
@@ -82,27 +82,27 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 }
 
 @Suite struct `Pending probes` {
-    private func asked(_ purpose: PendingProbes.Purpose = .routine) -> PendingProbes {
+    private func started(_ purpose: PendingProbes.Purpose = .routine) -> PendingProbes {
         var probes = PendingProbes()
-        _ = probes.makeRoom(for: node(1), purpose)
+        _ = probes.reserve(for: node(1), purpose)
         probes.start(
             7, node(1), purpose: purpose, timeout: .milliseconds(500), isDirect: true, now: at(0))
         return probes
     }
 
     @Test func `are limited to one per member, and only an urgent one replaces another`() {
-        var probes = asked()
-        let hasRoom = [node(1), node(2)].map { probes.makeRoom(for: $0, .routine) }
-        #expect(hasRoom == [false, true])
-        let isUrgent = probes.makeRoom(for: node(1), .urgent)
+        var probes = started()
+        let isAccepted = [node(1), node(2)].map { probes.reserve(for: $0, .routine) }
+        #expect(isAccepted == [false, true])
+        let isUrgent = probes.reserve(for: node(1), .urgent)
         #expect(isUrgent && probes.sequences.isEmpty)
-        var urgent = asked(.urgent)
-        let isUrgentTwice = urgent.makeRoom(for: node(1), .urgent)
+        var urgent = started(.urgent)
+        let isUrgentTwice = urgent.reserve(for: node(1), .urgent)
         #expect(!isUrgentTwice)
     }
 
     @Test func `go through relays after one timeout, and fail after a second`() {
-        var probes = asked()
+        var probes = started()
         guard case .waiting = probes.advance(7, at(0.4)) else {
             Issue.record("the direct phase ended too early")
             return
@@ -129,7 +129,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 
     @Test func `accept acks only from the target and the chosen relays`() {
-        var probes = asked()
+        var probes = started()
         #expect(probes.target(of: 7, acknowledgedBy: node(2)) == nil)
         _ = probes.advance(7, at(0.5))
         probes.setRelays([node(2)], of: 7)
@@ -139,7 +139,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 
     @Test func `use no relays for a member that is away`() {
-        var probes = asked(.recovery)
+        var probes = started(.recovery)
         guard case .waiting = probes.advance(7, at(0.6)) else {
             Issue.record("relays were requested")
             return
@@ -150,10 +150,10 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var requests = RelayedProbes(capacity: 1)
         requests.start(7, node(1), for: node(2), under: 40, tuning: tuning, now: at(0))
         #expect(requests.isFull)
-        let astray = requests.acknowledge(7, by: node(3))
-        #expect(astray == nil)
-        let refused = [0.1, 0.2, 0.3].map { requests.tick(at($0)).map(\.sequence) }
-        #expect(refused == [[], [40], []])
+        let wrongSender = requests.acknowledge(7, by: node(3))
+        #expect(wrongSender == nil)
+        let nacked = [0.1, 0.2, 0.3].map { requests.tick(at($0)).map(\.sequence) }
+        #expect(nacked == [[], [40], []])
         let answered = requests.acknowledge(7, by: node(1))
         #expect(answered?.requester == node(2))
         #expect(!requests.isFull)
@@ -200,30 +200,30 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         queue.recordSent(1, limit: 2)
         #expect(queue.leastSentFirst.map(\.subject) == [2])
         // A rumour replaces the queued one about the same subject.
-        let isAddedAnew = queue.add(rumour(2))
-        #expect(isAddedAnew)
+        let isReplaced = queue.add(rumour(2))
+        #expect(isReplaced)
         queue.remove(2)
         #expect(queue.leastSentFirst.isEmpty)
     }
 
     @Test func `defers the newest vouch of each signer for an unknown node, up to a limit`() {
-        var few = MembershipTuning()
-        few.vouchesWaiting = 2
-        var deferred = DeferredGossip(few)
+        var limits = MembershipTuning()
+        limits.vouchesWaiting = 2
+        var deferred = DeferredGossip(limits)
         func vouch(_ voucher: UInt8, for subject: UInt8, _ counter: UInt64 = 1) -> Vouch {
             Vouch(
                 key: key(voucher), mesh: mesh, version: .init(incarnation: 1, counter: counter),
-                subject: node(subject), .there)
+                subject: node(subject), .reachable)
         }
         let vouches = [
             vouch(1, for: 9), vouch(2, for: 9, 2), vouch(2, for: 9), vouch(3, for: 9),
         ]
-        let hadRoom = vouches.map { deferred.add($0, from: node(5)) }
-        #expect(hadRoom == [true, true, true, false])
-        let (taken, left) = (deferred.take(node(9)).vouches, deferred.take(node(9)).vouches)
+        let accepted = vouches.map { deferred.add($0, from: node(5)) }
+        #expect(accepted == [true, true, true, false])
+        let (taken, remaining) = (deferred.take(node(9)).vouches, deferred.take(node(9)).vouches)
         #expect(taken.map(\.vouch.node) == [key(2), key(3)].map(\.publicKey.node))
         #expect(taken.map(\.vouch.version.counter) == [2, 1])
-        #expect(left.isEmpty)
+        #expect(remaining.isEmpty)
     }
 
     @Test func `about a clone is sent to the original member, which supersedes it`() {
@@ -232,44 +232,46 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
                 .init(key: key(number), mesh: mesh, site: "s1", isCentral: false),
                 incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
         }
-        var (asked, original) = (machine(1), machine(2))
+        var (observer, original) = (machine(1), machine(2))
         let (own, third) = (key(2).publicKey.node, key(3).publicKey.node)
         for node in [own, third] {
-            asked.admit(node, site: "s1", isCentral: false, now: at(0))
-            asked.linked(node, host: nil, now: at(0))
+            observer.admit(node, site: "s1", isCentral: false, now: at(0))
+            observer.linked(node, host: nil, now: at(0))
         }
-        asked.hear(.presence(original.presence, address: nil), from: own, at(0))
-        _ = asked.takeEffects()
+        observer.receiveRumour(.presence(original.presence, address: nil), from: own, at(0))
+        _ = observer.takeEffects()
         let copy = Presence(
             key: key(2), mesh: mesh, version: .init(incarnation: 5, counter: 3), status: .alive,
             wan: .untried, priority: 0, port: 7374)
-        asked.hear(.presence(copy, address: nil), from: third, at(1))
-        let told = asked.takeEffects().flatMap { effect -> [Rumour] in
-            if case .tell(own, let rumours) = effect { rumours } else { [] }
+        observer.receiveRumour(.presence(copy, address: nil), from: third, at(1))
+        let sent = observer.takeEffects().flatMap { effect -> [Rumour] in
+            if case .gossip(own, let rumours) = effect { rumours } else { [] }
         }
-        #expect(told == [.presence(copy, address: nil)])
-        for rumour in told { original.hear(rumour, from: key(1).publicKey.node, at(1)) }
+        #expect(sent == [.presence(copy, address: nil)])
+        for rumour in sent { original.receiveRumour(rumour, from: key(1).publicKey.node, at(1)) }
         #expect(original.presence.version > copy.version)
     }
 
     @Test func `defers each sender's presence of an unknown node until taken or retracted`() {
-        var few = MembershipTuning()
-        few.rumoursWaiting = 3
-        var deferred = DeferredGossip(few)
+        var limits = MembershipTuning()
+        limits.rumoursWaiting = 3
+        var deferred = DeferredGossip(limits)
         let subject = key(9).publicKey.node
         let presence = Presence(
             key: key(9), mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .untried, priority: 0, port: 1)
-        let hadRoom = [1, 2, 2, 3].map { deferred.add(presence, at: nil, from: node($0)) }
-        #expect(hadRoom == [true, true, true, true])
+        let accepted = [1, 2, 2, 3].map { deferred.add(presence, at: nil, from: node($0)) }
+        #expect(accepted == [true, true, true, true])
         // A fourth sender fits only after a retraction.
         let isFull = !deferred.add(presence, at: nil, from: node(4))
         deferred.retract(subject.short, from: node(2))
-        let hasRoom = deferred.add(presence, at: nil, from: node(4))
-        #expect(isFull && hasRoom)
-        let (taken, left) = (deferred.take(subject).presences, deferred.take(subject).presences)
+        let isAccepted = deferred.add(presence, at: nil, from: node(4))
+        #expect(isFull && isAccepted)
+        let (taken, remaining) = (
+            deferred.take(subject).presences, deferred.take(subject).presences
+        )
         #expect(taken.map(\.sender) == [1, 3, 4].map(node))
-        #expect(left.isEmpty)
+        #expect(remaining.isEmpty)
     }
 
     @Test func `applies a vouch that arrived before its subject was admitted`() {
@@ -277,22 +279,22 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var member = Membership(
             .init(key: own, mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
-        let (neighbour, far) = (key(2), key(3))
+        let (neighbour, remote) = (key(2), key(3))
         member.admit(neighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
         member.linked(neighbour.publicKey.node, host: nil, now: at(0))
         let vouch = Vouch(
             key: neighbour, mesh: mesh, version: .init(incarnation: 1, counter: 1),
-            subject: far.publicKey.node, .there)
+            subject: remote.publicKey.node, .reachable)
         _ = member.takeEffects()
-        member.hear(.vouch(vouch), from: neighbour.publicKey.node, at(1))
+        member.receiveRumour(.vouch(vouch), from: neighbour.publicKey.node, at(1))
         // The certificate must be requested, because the subject's presence may never be resent.
         let wanted = member.takeEffects().contains { effect in
-            guard case .wantCertificate(let node, let teller) = effect else { return false }
-            return node == far.publicKey.node && teller == neighbour.publicKey.node
+            guard case .wantCertificate(let node, let sender) = effect else { return false }
+            return node == remote.publicKey.node && sender == neighbour.publicKey.node
         }
         #expect(wanted)
-        member.admit(far.publicKey.node, site: "s2", isCentral: false, now: at(2))
-        #expect(member.member(far.publicKey.node)?.state == .alive)
+        member.admit(remote.publicKey.node, site: "s2", isCentral: false, now: at(2))
+        #expect(member.member(remote.publicKey.node)?.state == .alive)
     }
 
     @Test func `marks a silent remote member as doubtful until a neighbour reaches it`() {
@@ -312,22 +314,22 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             key: key(9), mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .untried, priority: 0, port: 7374)
         var (gateway, other, third) = (machine(1), machine(2), machine(3))
-        func pass(_ teller: inout Membership, _ number: UInt8) {
-            for case .tell(let peer, let rumours) in teller.takeEffects() where peer == id(3) {
-                for rumour in rumours { third.hear(rumour, from: id(number), at(1)) }
+        func deliver(_ sender: inout Membership, _ number: UInt8) {
+            for case .gossip(let peer, let rumours) in sender.takeEffects() where peer == id(3) {
+                for rumour in rumours { third.receiveRumour(rumour, from: id(number), at(1)) }
             }
         }
         gateway.linked(id(9), host: "hq", now: at(1))
-        gateway.hear(.presence(centre, address: nil), from: id(9), at(1))
-        pass(&gateway, 1)
+        gateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(1))
+        deliver(&gateway, 1)
         #expect(third.member(id(9))?.state == .alive && third.member(id(9))?.isDoubtful == false)
-        gateway.note(id(9), isSilent: true, now: at(2))
-        pass(&gateway, 1)
+        gateway.setSilence(id(9), isSilent: true, now: at(2))
+        deliver(&gateway, 1)
         #expect(third.member(id(9))?.state == .alive && third.member(id(9))?.isDoubtful == true)
         // Another server of the site links with the central server.
         other.linked(id(9), host: "hq", now: at(3))
-        other.hear(.presence(centre, address: nil), from: id(9), at(3))
-        pass(&other, 2)
+        other.receiveRumour(.presence(centre, address: nil), from: id(9), at(3))
+        deliver(&other, 2)
         #expect(third.member(id(9))?.isDoubtful == false)
     }
 }
@@ -337,25 +339,26 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var member = Membership(
             .init(key: key(1), mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
-        let (centre, ghost) = (key(2), key(3))
+        let (centre, dead) = (key(2), key(3))
         member.admit(centre.publicKey.node, site: "hq", isCentral: true, now: at(0))
         member.linked(centre.publicKey.node, host: "hq", now: at(0))
         // It was switched off permanently, but the centre still has its last presence.
-        let words = Presence(
-            key: ghost, mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
+        let lastPresence = Presence(
+            key: dead, mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .linked, priority: 255, port: 7374)
-        member.hear(.presence(words, address: nil), from: centre.publicKey.node, at(0))
-        member.admit(ghost.publicKey.node, site: "s1", isCentral: false, now: at(0))
-        #expect(member.gateway == ghost.publicKey.node)
+        member.receiveRumour(
+            .presence(lastPresence, address: nil), from: centre.publicKey.node, at(0))
+        member.admit(dead.publicKey.node, site: "s1", isCentral: false, now: at(0))
+        #expect(member.gateway == dead.publicKey.node)
         for tick in 1...300 {
             let now = at(Double(tick) / 5)
-            member.heard(centre.publicKey.node, now: now)
+            member.recordTraffic(centre.publicKey.node, now: now)
             member.tick(now)
-            for case .reach(let node) in member.takeEffects() {
-                member.unreachable(node, isHostThere: false, now: now)
+            for case .dial(let node) in member.takeEffects() {
+                member.dialFailed(node, hostAnswered: false, now: now)
             }
         }
-        #expect(member.member(ghost.publicKey.node)?.state == .away)
+        #expect(member.member(dead.publicKey.node)?.state == .away)
         #expect(member.gateway == key(1).publicKey.node)
     }
 }

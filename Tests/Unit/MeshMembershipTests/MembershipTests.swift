@@ -88,27 +88,27 @@ import Testing
     func `converge after a long network partition, even if they started partitioned`() {
         var site = VirtualSite(seed: 1)
         site.add(6)
-        site.cut([0, 1, 2])
+        site.partition([0, 1, 2])
         site.linkAll()
         site.run(.seconds(60))
         #expect(site.state(of: 4, at: 0) == nil)
         site.heal()
         site.link(0, 4)
         site.run(.seconds(5))
-        for one in 0..<6 {
-            for other in 0..<6 where one != other {
-                #expect(site.state(of: other, at: one) == .alive)
+        for observer in 0..<6 {
+            for other in 0..<6 where observer != other {
+                #expect(site.state(of: other, at: observer) == .alive)
             }
         }
-        site.cut([0, 1, 2])
+        site.partition([0, 1, 2])
         site.run(.seconds(3600))
         #expect(site.state(of: 4, at: 0) == .away)
         site.heal()
         // Away members are probed indefinitely, so no link is needed to find them.
         site.run(.seconds(90))
-        for one in 0..<6 {
-            for other in 0..<6 where one != other {
-                #expect(site.state(of: other, at: one) == .alive)
+        for observer in 0..<6 {
+            for other in 0..<6 where observer != other {
+                #expect(site.state(of: other, at: observer) == .alive)
             }
         }
     }
@@ -142,7 +142,7 @@ import Testing
                     let rumour = Rumour.away(
                         site.id(victim).short, version, by: site.id(accuser).short)
                     for host in 0..<4 {
-                        site.hosts[host].machine.hear(rumour, from: site.id(4), site.now)
+                        site.hosts[host].machine.receiveRumour(rumour, from: site.id(4), site.now)
                     }
                 }
             }
@@ -150,9 +150,9 @@ import Testing
         }
         #expect(site.falseAways == 0)
         site.run(.seconds(15))
-        for one in 0..<4 {
-            for other in 0..<4 where one != other {
-                #expect(site.state(of: other, at: one) == .alive)
+        for observer in 0..<4 {
+            for other in 0..<4 where observer != other {
+                #expect(site.state(of: other, at: observer) == .alive)
             }
         }
     }
@@ -167,7 +167,8 @@ import Testing
             key: site.hosts[2].key, mesh: TestMesh.bytes(1, 1),
             version: site.hosts[2].machine.presence.version, status: status, wan: .untried,
             priority: 0, port: 1)
-        site.hosts[0].machine.hear(.presence(forged, address: nil), from: site.id(1), site.now)
+        site.hosts[0].machine.receiveRumour(
+            .presence(forged, address: nil), from: site.id(1), site.now)
         #expect(site.state(of: 2, at: 0) == .alive)
         #expect(site.hosts[0].machine.counters[.presenceForged] == 1)
     }
@@ -181,18 +182,19 @@ import Testing
         let forged = Presence(
             key: site.hosts[2].key, mesh: TestMesh.bytes(1, 1), version: last, status: .left,
             wan: .untried, priority: 0, port: 1)
-        site.hosts[0].machine.hear(
+        site.hosts[0].machine.receiveRumour(
             .presence(forged, address: nil), from: site.id(2), site.now)
         #expect(site.state(of: 2, at: 0) == .alive)
         #expect(site.hosts[0].machine.counters[.presenceForged] == 1)
         let own = Presence(
             key: site.hosts[1].key, mesh: TestMesh.bytes(9, 9), version: last, status: .left,
             wan: .untried, priority: 0, port: 1)
-        site.hosts[0].machine.hear(.presence(own, address: nil), from: site.id(2), site.now)
+        site.hosts[0].machine.receiveRumour(
+            .presence(own, address: nil), from: site.id(2), site.now)
         #expect(site.state(of: 1, at: 0) == .left)
         // An accusation of a version that the member never announced is ignored.
         let accusation = Rumour.suspect(site.id(0).short, last, by: site.id(2).short)
-        site.hosts[0].machine.hear(accusation, from: site.id(2), site.now)
+        site.hosts[0].machine.receiveRumour(accusation, from: site.id(2), site.now)
         #expect(site.hosts[0].machine.counters[.accusedOfThePast] == 1)
     }
 
@@ -250,8 +252,8 @@ import Testing
         let forger = site.hosts[5]
         let forged = Vouch(
             key: forger.key, mesh: TestMesh.bytes(1, 1),
-            version: .init(incarnation: .max, counter: 1), subject: site.id(0), .gone)
-        site.hosts[6].machine.hear(.vouch(forged), from: site.id(5), site.now)
+            version: .init(incarnation: .max, counter: 1), subject: site.id(0), .unreachable)
+        site.hosts[6].machine.receiveRumour(.vouch(forged), from: site.id(5), site.now)
         #expect(site.hosts[6].machine.counters[.vouchForged] == 1)
         site.kill(4)
         site.run(.seconds(60))
@@ -300,8 +302,8 @@ import Testing
             site.hosts[first].machine.declare(wan: .untried)
             site.run(.seconds(1))
             #expect(gateways(site) == [site.id(second)])
-            #expect(site.hosts[first].machine.isRelieved)
-            #expect(!site.hosts[second].machine.isRelieved)
+            #expect(site.hosts[first].machine.hasOtherGateway)
+            #expect(!site.hosts[second].machine.hasOtherGateway)
             site.kill(second)
             site.run(.seconds(1))
             #expect(gateways(site).count == 1 && !gateways(site).contains(site.id(second)))
@@ -313,7 +315,7 @@ import Testing
         site.add(6)
         site.linkAll()
         site.run(.seconds(2))
-        site.cut([0, 1, 2])
+        site.partition([0, 1, 2])
         site.run(.seconds(20))
         #expect(gateways(site).count == 2)
         site.heal()
@@ -326,49 +328,51 @@ import Testing
     private struct Pair {
         var sender = DatagramKeys()
         var receiver = DatagramKeys()
-        let one: NodeID = TestMesh.bytes(1, 1)
-        let other: NodeID = TestMesh.bytes(2, 2)
+        let senderID: NodeID = TestMesh.bytes(1, 1)
+        let receiverID: NodeID = TestMesh.bytes(2, 2)
 
         init() {
-            sender.send(to: other, under: TestMesh.bytes(3, 3))
-            receiver.receive(from: one, under: TestMesh.bytes(3, 3))
+            sender.setSendKey(for: receiverID, using: TestMesh.bytes(3, 3))
+            receiver.addReceiveKey(for: senderID, using: TestMesh.bytes(3, 3))
         }
     }
 
     @Test func `is accepted only once, in any order within the replay window`() throws {
         var pair = Pair()
-        var sealed: [[UInt8]] = []
+        var encrypted: [[UInt8]] = []
         for index in 0..<100 as Range<UInt8> {
-            let datagram = pair.sender.seal([index], to: pair.other)
-            sealed.append(try #require(datagram))
+            let datagram = pair.sender.encrypt([index], to: pair.receiverID)
+            encrypted.append(try #require(datagram))
         }
         for index in [5, 3, 4, 70, 69, 99, 36] as [Int] {
-            let (sender, payload) = try pair.receiver.open(sealed[index])
-            #expect(sender == pair.one && payload == [UInt8(index)])
+            let (sender, payload) = try pair.receiver.decrypt(encrypted[index])
+            #expect(sender == pair.senderID && payload == [UInt8(index)])
         }
         for index in [5, 99, 36, 35, 0] as [Int] {
-            #expect(throws: DatagramKeys.Refusal.replayed) { try pair.receiver.open(sealed[index]) }
+            #expect(throws: DatagramKeys.Refusal.replayed) {
+                try pair.receiver.decrypt(encrypted[index])
+            }
         }
     }
 
     @Test func `is dropped if it is modified, truncated or extended`() throws {
         var pair = Pair()
-        let datagram = pair.sender.seal([1, 2, 3], to: pair.other)
-        let sealed = try #require(datagram)
-        for index in sealed.indices {
-            var changed = sealed
+        let datagram = pair.sender.encrypt([1, 2, 3], to: pair.receiverID)
+        let encrypted = try #require(datagram)
+        for index in encrypted.indices {
+            var changed = encrypted
             changed[index] ^= 1
-            #expect(throws: DatagramKeys.Refusal.self) { try pair.receiver.open(changed) }
+            #expect(throws: DatagramKeys.Refusal.self) { try pair.receiver.decrypt(changed) }
             #expect(throws: DatagramKeys.Refusal.self) {
-                try pair.receiver.open(Array(sealed.prefix(index)))
+                try pair.receiver.decrypt(Array(encrypted.prefix(index)))
             }
         }
-        #expect(throws: DatagramKeys.Refusal.self) { try pair.receiver.open(sealed + [0]) }
+        #expect(throws: DatagramKeys.Refusal.self) { try pair.receiver.decrypt(encrypted + [0]) }
         #expect(throws: DatagramKeys.Refusal.malformed) {
-            try pair.receiver.open([UInt8](repeating: 1, count: 1201))
+            try pair.receiver.decrypt([UInt8](repeating: 1, count: 1201))
         }
-        var stranger = DatagramKeys()
-        #expect(throws: DatagramKeys.Refusal.unknownKey) { try stranger.open(sealed) }
+        var keyless = DatagramKeys()
+        #expect(throws: DatagramKeys.Refusal.unknownKey) { try keyless.decrypt(encrypted) }
     }
 
     @Test
@@ -399,7 +403,7 @@ import Testing
                     Vouch(
                         key: key, mesh: TestMesh.bytes(9, 9),
                         version: .init(incarnation: 9, counter: 1), subject: TestMesh.bytes(5, 5),
-                        .gone)),
+                        .unreachable)),
             ])
         #expect(try ProbeMessage(decoding: message.encoded) == message)
         #expect(presence.isAuthentic(in: TestMesh.bytes(9, 9)))

@@ -10,7 +10,7 @@ import Testing
         site.add(2)
         site.linkAll()
         site.run(.seconds(10))
-        site.deafen(1)
+        site.blockInbound(1)
         var states: [Member.State?] = []
         for _ in 0..<300 {
             site.run(VirtualSite.step)
@@ -30,7 +30,7 @@ import Testing
         let (suspect, step) = (site.id(1), VirtualSite.step)
         for _ in 0..<100 {
             let now = site.now
-            site.hosts[0].machine.heard(suspect, now: now)
+            site.hosts[0].machine.recordTraffic(suspect, now: now)
             site.run(step)
             #expect(site.state(of: 1, at: 0) == .suspect)
         }
@@ -46,7 +46,7 @@ import Testing
         site.linkAll()
         site.run(.seconds(10))
         site.dials = false
-        if !isMemberUp { site.deafen(1) }
+        if !isMemberUp { site.blockInbound(1) }
         let (member, now) = (site.id(1), site.now)
         site.hosts[0].machine.unlinked(member, isOrderly: false, wasSilent: true, now: now)
         #expect(site.state(of: 1, at: 0) == .suspect)
@@ -75,7 +75,7 @@ import Testing
         site.add(2)
         site.linkAll()
         site.run(.seconds(10))
-        site.deafen(1)
+        site.blockInbound(1)
         site.run(.seconds(30))
         var states: Set<Member.State?> = []
         for _ in 0..<120 {

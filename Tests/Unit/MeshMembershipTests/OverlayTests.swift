@@ -24,27 +24,27 @@ import Testing
         for (own, overlay) in overlays.enumerated() {
             let neighbours = overlay.neighbours(of: node(own))
             #expect((2...8).contains(neighbours.count))
-            for (other, there) in overlays.enumerated() where other != own {
+            for (other, otherOverlay) in overlays.enumerated() where other != own {
                 #expect(
                     neighbours.contains(node(other))
-                        == there.neighbours(of: node(other)).contains(node(own)))
+                        == otherOverlay.neighbours(of: node(other)).contains(node(own)))
             }
         }
     }
 
     @Test func `connect all members within seven hops, even if a third have failed`() {
         let count = 200
-        let whole = overlay(0, of: count)
-        let gone = Set((0..<count).filter { $0 % 3 == 1 }.map(node))
-        for missing in [[], gone] as [Set<NodeID>] {
+        let full = overlay(0, of: count)
+        let failed = Set((0..<count).filter { $0 % 3 == 1 }.map(node))
+        for missing in [[], failed] as [Set<NodeID>] {
             var reached: Set<NodeID> = [node(0)]
-            var edge = reached
+            var frontier = reached
             var steps = 0
-            while !edge.isEmpty {
+            while !frontier.isEmpty {
                 var next: Set<NodeID> = []
-                for node in edge { next.formUnion(whole.neighbours(of: node)) }
-                edge = next.subtracting(reached).subtracting(missing)
-                reached.formUnion(edge)
+                for node in frontier { next.formUnion(full.neighbours(of: node)) }
+                frontier = next.subtracting(reached).subtracting(missing)
+                reached.formUnion(frontier)
                 steps += 1
             }
             #expect(reached.count == count - missing.count)

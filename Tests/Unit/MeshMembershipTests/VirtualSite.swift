@@ -47,7 +47,7 @@ struct VirtualSite {
     var dials = true
     /// The pairs of hosts that cannot reach each other.
     var broken: Set<[Int]> = []
-    private var cut: (Int, Int) -> Bool = { _, _ in false }
+    private var blocks: (Int, Int) -> Bool = { _, _ in false }
     private var packets: [Packet] = []
     private var random: SeededGenerator
     private let mesh: MeshID = TestMesh.bytes(9, 9)
@@ -89,22 +89,23 @@ struct VirtualSite {
     }
 
     /// Links two hosts, which admit each other and exchange keys and member tables.
-    mutating func link(_ one: Int, _ other: Int) {
-        guard hosts[one].isUp, hosts[other].isUp, !isCut(one, other), !isCut(other, one),
-            links.insert([min(one, other), max(one, other)]).inserted
+    mutating func link(_ first: Int, _ other: Int) {
+        guard hosts[first].isUp, hosts[other].isUp, !isBlocked(first, other),
+            !isBlocked(other, first),
+            links.insert([min(first, other), max(first, other)]).inserted
         else { return }
         let keys = [
             Blake2b.hash(bytes(random.next())).bytes, Blake2b.hash(bytes(random.next())).bytes,
         ]
-        for (index, (mine, theirs)) in [(one, other), (other, one)].enumerated() {
-            let peer = hosts[theirs]
-            hosts[mine].machine.admit(
-                id(theirs), site: peer.site, isCentral: peer.isCentral, now: now)
-            hosts[mine].machine.keyed(
-                id(theirs), sends: keys[1 - index], receives: keys[index])
-            hosts[mine].machine.linked(id(theirs), host: "h\(theirs)", now: now)
+        for (index, (local, remote)) in [(first, other), (other, first)].enumerated() {
+            let peer = hosts[remote]
+            hosts[local].machine.admit(
+                id(remote), site: peer.site, isCentral: peer.isCentral, now: now)
+            hosts[local].machine.setKeys(
+                id(remote), sends: keys[1 - index], receives: keys[index])
+            hosts[local].machine.linked(id(remote), host: "h\(remote)", now: now)
         }
-        perform(one)
+        perform(first)
         perform(other)
     }
 
@@ -113,16 +114,16 @@ struct VirtualSite {
     }
 
     mutating func linkAll() {
-        for one in hosts.indices {
-            for other in hosts.indices where one < other { link(one, other) }
+        for first in hosts.indices {
+            for other in hosts.indices where first < other { link(first, other) }
         }
     }
 
     mutating func unlink(_ pair: [Int], isOrderly: Bool = false) {
         guard links.remove(pair) != nil else { return }
-        for (mine, theirs) in [(pair[0], pair[1]), (pair[1], pair[0])] where hosts[mine].isUp {
-            hosts[mine].machine.unlinked(id(theirs), isOrderly: isOrderly, now: now)
-            perform(mine)
+        for (local, remote) in [(pair[0], pair[1]), (pair[1], pair[0])] where hosts[local].isUp {
+            hosts[local].machine.unlinked(id(remote), isOrderly: isOrderly, now: now)
+            perform(local)
         }
     }
 
@@ -145,26 +146,26 @@ struct VirtualSite {
     }
 
     /// Blocks datagrams and breaks links between a group and all other hosts.
-    mutating func cut(_ group: Set<Int>) {
-        cut = { one, other in group.contains(one) != group.contains(other) }
+    mutating func partition(_ group: Set<Int>) {
+        blocks = { first, other in group.contains(first) != group.contains(other) }
         for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) })
         where group.contains(pair[0]) != group.contains(pair[1]) { unlink(pair) }
     }
 
-    private func isCut(_ one: Int, _ other: Int) -> Bool {
-        cut(one, other) || broken.contains([min(one, other), max(one, other)])
+    private func isBlocked(_ first: Int, _ other: Int) -> Bool {
+        blocks(first, other) || broken.contains([min(first, other), max(first, other)])
     }
 
     /// The host still sends, but receives nothing.
-    mutating func deafen(_ host: Int) {
-        cut = { _, receiver in receiver == host }
+    mutating func blockInbound(_ host: Int) {
+        blocks = { _, receiver in receiver == host }
         for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) }) where pair.contains(host)
         {
             unlink(pair)
         }
     }
 
-    mutating func heal() { cut = { _, _ in false } }
+    mutating func heal() { blocks = { _, _ in false } }
 
     mutating func run(_ duration: Duration) {
         let end = now.advanced(by: duration)
@@ -181,10 +182,10 @@ struct VirtualSite {
 
     /// Makes every host dial the known members with which it has no link.
     private mutating func dial() {
-        for one in hosts.indices where hosts[one].isUp && !hosts[one].isPaused {
-            for member in hosts[one].machine.members where !member.isLinked {
+        for first in hosts.indices where hosts[first].isUp && !hosts[first].isPaused {
+            for member in hosts[first].machine.members where !member.isLinked {
                 guard let other = member.address.flatMap(host) else { continue }
-                link(one, other)
+                link(first, other)
             }
         }
     }
@@ -195,13 +196,13 @@ struct VirtualSite {
         for packet in due where hosts[packet.to].isUp && !hosts[packet.to].isPaused {
             switch packet.content {
             case .datagram(let bytes):
-                if hosts[packet.to].isLiar { lie(packet.to, about: bytes) }
+                if hosts[packet.to].isLiar { forgeAck(packet.to, about: bytes) }
                 hosts[packet.to].machine.receive(bytes, from: "h\(packet.from)", now: now)
             case .link(let rumours):
                 guard hosts[packet.from].isUp else { continue }
-                hosts[packet.to].machine.heard(id(packet.from), now: now)
+                hosts[packet.to].machine.recordTraffic(id(packet.from), now: now)
                 for rumour in rumours {
-                    hosts[packet.to].machine.hear(rumour, from: id(packet.from), now)
+                    hosts[packet.to].machine.receiveRumour(rumour, from: id(packet.from), now)
                 }
             case .pong:
                 guard hosts[packet.from].isUp else { continue }
@@ -212,16 +213,16 @@ struct VirtualSite {
     }
 
     /// Responds to a ping request with an ack, without probing the target.
-    private mutating func lie(_ liar: Int, about datagram: [UInt8]) {
+    private mutating func forgeAck(_ liar: Int, about datagram: [UInt8]) {
         var keys = hosts[liar].machine.keys
-        guard let (asker, payload) = try? keys.open(datagram),
+        guard let (requester, payload) = try? keys.decrypt(datagram),
             let request = try? ProbeMessage(decoding: payload), request.kind == .pingRequest,
-            let to = hosts.indices.first(where: { id($0) == asker }),
-            let lie = hosts[liar].machine.keys.seal(
-                ProbeMessage(.ack, request.sequence, target: request.target).encoded, to: asker)
+            let to = hosts.indices.first(where: { id($0) == requester }),
+            let ack = hosts[liar].machine.keys.encrypt(
+                ProbeMessage(.ack, request.sequence, target: request.target).encoded, to: requester)
         else { return }
         packets.append(
-            Packet(at: now.advanced(by: delay), from: liar, to: to, content: .datagram(lie)))
+            Packet(at: now.advanced(by: delay), from: liar, to: to, content: .datagram(ack)))
     }
 
     private mutating func perform(_ from: Int) {
@@ -230,21 +231,21 @@ struct VirtualSite {
             case .datagram(let address, let datagram):
                 datagrams += 1
                 bytes += datagram.count + 42
-                guard let to = host(address), !isCut(from, to),
+                guard let to = host(address), !isBlocked(from, to),
                     Double(random.next() >> 11) / Double(1 << 53) >= loss
                 else { continue }
                 packets.append(
                     Packet(
                         at: now.advanced(by: delay), from: from, to: to,
                         content: .datagram(datagram)))
-            case .ask(let node):
+            case .ping(let node):
                 guard let to = hosts.indices.first(where: { id($0) == node }), hosts[to].isUp,
                     !hosts[to].isPaused, links.contains([min(from, to), max(from, to)])
                 else { continue }
                 packets.append(
                     Packet(
                         at: now.advanced(by: delay * 2), from: to, to: from, content: .pong))
-            case .tell(let node, let rumours):
+            case .gossip(let node, let rumours):
                 guard let to = hosts.indices.first(where: { id($0) == node }),
                     links.contains([min(from, to), max(from, to)])
                 else { continue }
@@ -262,11 +263,11 @@ struct VirtualSite {
                 guard let subject = hosts.indices.first(where: { id($0) == node }) else { continue }
                 hosts[from].machine.admit(
                     node, site: hosts[subject].site, isCentral: hosts[subject].isCentral, now: now)
-            case .reach(let node):
+            case .dial(let node):
                 guard let to = hosts.indices.first(where: { id($0) == node }) else { continue }
                 link(from, to)
-                hosts[from].machine.unreachable(node, isHostThere: false, now: now)
-            case .changed, .told: continue
+                hosts[from].machine.dialFailed(node, hostAnswered: false, now: now)
+            case .changed, .advertised: continue
             }
         }
     }

@@ -18,7 +18,7 @@ struct QueryDirectoryTests {
     func visitsFew() {
         let change = IndexChange(
             key: "7/soup", site: "s8", before: [row(table: 500)], after: [row(table: 600)])
-        func check(finds wanted: Set<Int>, _ vary: (inout Query, Int) -> Void) {
+        func check(finds expected: Set<Int>, _ vary: (inout Query, Int) -> Void) {
             var directory = QueryDirectory(of: "orders")
             for id in 0..<1000 {
                 var query = Query("orders", at: .one("s8"))
@@ -27,7 +27,7 @@ struct QueryDirectoryTests {
                 directory.insert(id, QueryFootprint(query, words: []))
             }
             let found: Set<Int> = directory.candidates(for: change)
-            #expect(found.isSuperset(of: wanted) && found.count <= wanted.count + 2)
+            #expect(found.isSuperset(of: expected) && found.count <= expected.count + 2)
             for id in 0..<1000 { directory.remove(id) }
             #expect(directory.isEmpty && directory.candidates(for: change).isEmpty)
         }

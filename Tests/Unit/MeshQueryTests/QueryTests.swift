@@ -41,8 +41,8 @@ import Testing
                         .field(path("colour"), .equals(.text("blue"))),
                         .field(path("size"), .equals(.text("M"))),
                     ])))
-        let wanted = try Set([path("variants[].colour"), path("variants[].size")])
-        #expect(query.condition.paths == wanted)
+        let expected = try Set([path("variants[].colour"), path("variants[].size")])
+        #expect(query.condition.paths == expected)
     }
 
     @Test(arguments: [
@@ -67,12 +67,12 @@ import Testing
     @Test func `names the fields that lack an index`() throws {
         let query = try read(#"{"selector":{"price":1,"kind":"a"},"sort":["name"],"text":"x"}"#)
         let definition = try IndexDefinition(decoding: Array(#"{"fields":["price:number"]}"#.utf8))
-        let wanted = try [path("kind"), path("name")]
+        let expected = try [path("kind"), path("name")]
         #expect {
             try query.check { _ in definition }
         } throws: { error in
             let missing = error as? Query.Missing
-            return missing?.fields == wanted && missing?.needsText == true
+            return missing?.fields == expected && missing?.needsText == true
         }
     }
 }
@@ -86,15 +86,16 @@ import Testing
         #expect(try IndexDefinition(decoding: definition.encoded) == definition)
         let value =
             #"{"name":"Tomaten","price":"4.5","size":{"width":7,"x":[1]},"v":[{"c":"r","n":1},{"n":2,"z":{}}],"tags":["a",true]}"#
-        let extract = Extraction(definition).extract(Array(value.utf8))
+        let extract = FieldExtractor(definition).extract(Array(value.utf8))
         #expect(extract.fields.map(\.value) == [.null, .number(4.5), .integer(7)])
         #expect(
             extract.elements.map { $0.map { $0.map(\.value) } } == [
                 [[.text("r"), .text("1")], [.null, .text("2")]], [[.text("a")], [.bool(true)]],
             ])
         #expect(extract.texts == ["Tomaten "])
-        #expect(Extraction(definition).extract(Array("17".utf8)).fields[0].value == .integer(17))
-        let broken = Extraction(definition).extract(Array("{\"price\":1".utf8))
+        #expect(
+            FieldExtractor(definition).extract(Array("17".utf8)).fields[0].value == .integer(17))
+        let broken = FieldExtractor(definition).extract(Array("{\"price\":1".utf8))
         #expect(broken.fields.allSatisfy { $0.shape == .missing })
     }
 
@@ -103,7 +104,7 @@ import Testing
         #"{"field":[]}"#, #"{"fields":["a:date"]}"#, #"{"text":["a[]"]}"#, #"{"parts":"letters"}"#,
         "[]",
     ]) func `rejects an invalid index definition`(json: String) {
-        #expect(throws: IndexDefinition.Refusal.self) {
+        #expect(throws: IndexDefinition.ParseError.self) {
             try IndexDefinition(decoding: Array(json.utf8))
         }
     }
@@ -111,7 +112,7 @@ import Testing
     @Test func `projects a value onto the selected fields`() throws {
         let value = Array(#"{"name":"x","size":{"width":7,"depth":8},"list":[1]}"#.utf8)
         let paths = try ["size.width", "name", "none"].map { try #require(FieldPath($0)) }
-        let short = try #require(Projection.object(of: value, with: paths))
-        #expect(String(decoding: short, as: UTF8.self) == #"{"size.width":7,"name":"x"}"#)
+        let projected = try #require(Projection.object(of: value, with: paths))
+        #expect(String(decoding: projected, as: UTF8.self) == #"{"size.width":7,"name":"x"}"#)
     }
 }

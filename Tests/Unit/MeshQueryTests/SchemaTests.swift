@@ -17,8 +17,8 @@ import Testing
         // These are not valid ECMA-262, but version 0.1.0 accepted them.
         ("^[][]$", "[", true), ("^[\\.-+]$", "-", true), ("^a{2", "aa", true),
         ("\\ \\é", " é", true),
-    ]) func `matches as in ECMA-262`(expression: String, text: String, isThere: Bool) throws {
-        #expect(try Pattern(expression).isFound(in: text) == isThere)
+    ]) func `matches as in ECMA-262`(expression: String, text: String, isMatch: Bool) throws {
+        #expect(try Pattern(expression).isFound(in: text) == isMatch)
     }
 
     @Test(arguments: [
@@ -26,7 +26,7 @@ import Testing
         "(?<=a)b", "(a{100}){100}", "\\p{Nothing}", "\\u{110000}", "\\pL", "\\p{L}{1000}",
     ])
     func `that is malformed, too large or needs backtracking is rejected`(expression: String) {
-        #expect(throws: QueryRefusal.self) { try Pattern(expression) }
+        #expect(throws: QueryError.self) { try Pattern(expression) }
     }
 
     @Test func `does not suffer from catastrophic backtracking`() throws {
@@ -79,7 +79,7 @@ import Testing
     @Test(arguments: [#""$schema":"https://shop.example/dialect""#, #""$id":7"#])
     func `stays in force if an earlier version stored it`(identifier: String) throws {
         let document = Array(#"{\#(identifier),"type":"integer"}"#.utf8)
-        #expect(throws: QueryRefusal.self) { try ValueSchema(decoding: document) }
+        #expect(throws: QueryError.self) { try ValueSchema(decoding: document) }
         let schema = try ValueSchema(stored: document)
         try schema.check(Array("1".utf8))
         #expect(throws: ValueSchema.Violation.self) { try schema.check(Array("1.5".utf8)) }

@@ -11,29 +11,29 @@ import Testing
     /// A server with its cell, and the amounts that it has applied by increment ID.
     private struct Server {
         let node: NodeID
-        var life: Life
+        var generation: WriterGeneration
         var cell: CounterCell?
-        var took: [UInt64: Int64] = [:]
+        var applied: [UInt64: Int64] = [:]
 
         init(_ number: UInt8) {
             node = TestMesh.bytes(number, number)
-            life = Life(UInt64(number) << 32)
+            generation = WriterGeneration(UInt64(number) << 32)
         }
 
-        var author: Author { Author(node: node, life: life) }
-        var written: [CounterCell.Written] { cell.map { [.init(author, $0)] } ?? [] }
+        var author: Author { Author(node: node, generation: generation) }
+        var authored: [CounterCell.Authored] { cell.map { [.init(author, $0)] } ?? [] }
 
         mutating func add(
-            _ name: UInt64, _ amount: Int64, beside others: [CounterCell.Written] = []
+            _ id: UInt64, _ amount: Int64, beside others: [CounterCell.Authored] = []
         ) {
-            cell = .grown(
-                by: Increment(name: name, amount: amount), of: author, beside: written + others)
-            took[name] = amount
+            cell = .incremented(
+                by: Increment(id: id, amount: amount), of: author, beside: authored + others)
+            applied[id] = amount
         }
     }
 
     private func value(_ servers: [Server]) -> Int64 {
-        CounterSum(servers.compactMap { one in one.cell.map { (one.node, $0) } }).value
+        CounterSum(servers.compactMap { server in server.cell.map { (server.node, $0) } }).value
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -43,18 +43,19 @@ import Testing
             var servers = (1...3).map { Server(UInt8($0)) }
             var all: [UInt64: Int64] = [:]
             for step in 0..<300 {
-                let place = Int(generator.next() % 3)
+                let index = Int(generator.next() % 3)
                 if generator.next() % 40 == 0 {
-                    servers[place].life = Life(servers[place].life.value + 1)
+                    servers[index].generation = WriterGeneration(
+                        servers[index].generation.value + 1)
                 }
                 let isRetry = generator.next() % 9 == 0
-                let name = isRetry ? UInt64(max(0, step - 3)) : UInt64(step)
-                let amount = all[name] ?? Int64(generator.next() % 2000) - 1001
-                guard amount != 0, servers[place].took[name] == nil else { continue }
-                all[name] = amount
-                let others = servers.indices.filter { $0 != place }
-                    .flatMap { servers[$0].written }
-                servers[place].add(name, amount, beside: others)
+                let id = isRetry ? UInt64(max(0, step - 3)) : UInt64(step)
+                let amount = all[id] ?? Int64(generator.next() % 2000) - 1001
+                guard amount != 0, servers[index].applied[id] == nil else { continue }
+                all[id] = amount
+                let others = servers.indices.filter { $0 != index }
+                    .flatMap { servers[$0].authored }
+                servers[index].add(id, amount, beside: others)
                 #expect(value(servers) == all.values.reduce(0, +), "seed \(seed), step \(step)")
                 #expect(value(servers.reversed()) == value(servers))
             }
@@ -69,11 +70,11 @@ import Testing
         var (one, other) = (Server(1), Server(2))
         one.add(7, 5)
         other.add(7, 5)
-        for name in 100..<400 {
-            one.add(UInt64(name), 1, beside: other.written)
+        for id in 100..<400 {
+            one.add(UInt64(id), 1, beside: other.authored)
         }
-        for name in 1000..<1400 {
-            other.add(UInt64(name), 1, beside: one.written)
+        for id in 1000..<1400 {
+            other.add(UInt64(id), 1, beside: one.authored)
         }
         #expect(value([one, other]) == 5 + 300 + 400)
     }
@@ -82,7 +83,7 @@ import Testing
         var (one, other) = (Server(1), Server(2))
         one.add(7, 5)
         other.add(7, 5)
-        for name in 100..<163 { one.add(UInt64(name), 1) }
+        for id in 100..<163 { one.add(UInt64(id), 1) }
         #expect(value([one, other]) == 5 + 63)
         // This is the limit that the article `CounterFormat` documents.
         one.add(163, 1)
@@ -91,52 +92,51 @@ import Testing
 
     @Test func `unlist the increments of the oldest generation first`() {
         var one = Server(1)
-        for name in 0..<63 { one.add(UInt64(name), 1) }
-        one.life = Life(50)
+        for id in 0..<63 { one.add(UInt64(id), 1) }
+        one.generation = WriterGeneration(50)
         one.add(63, 1)
-        one.life = Life(60)
-        for name in 64..<70 { one.add(UInt64(name), 1) }
+        one.generation = WriterGeneration(60)
+        for id in 64..<70 { one.add(UInt64(id), 1) }
         #expect(one.cell?.entries.map(\.recent.count) == [57, 1, 6])
     }
 
-    @Test func `are rewritten after losing a fork, even if an earlier state was`() throws
-    {
+    @Test func `are rewritten after losing a fork, even if an earlier state was`() throws {
         var first = Server(1)
-        for name in 0..<98 { first.add(UInt64(name), 1) }
+        for id in 0..<98 { first.add(UInt64(id), 1) }
         var (other, lost) = (first, first)
-        for name in [1000, 1001] { other.add(UInt64(name), 1) }
+        for id in [1000, 1001] { other.add(UInt64(id), 1) }
         lost.add(2000, 1)
         let before = try #require(lost.cell)
         lost.add(2001, 1)
-        let (standing, cell) = (try #require(other.cell), try #require(lost.cell))
-        #expect(cell.again(beside: [standing, before], in: Life(7)) != nil)
-        #expect(cell.again(beside: [standing, before, cell], in: Life(7)) == nil)
+        let (winner, cell) = (try #require(other.cell), try #require(lost.cell))
+        #expect(cell.rewritten(beside: [winner, before], in: WriterGeneration(7)) != nil)
+        #expect(cell.rewritten(beside: [winner, before, cell], in: WriterGeneration(7)) == nil)
     }
 
     @Test func `keep listing an increment that two generations of a server applied`() {
         var lost = Server(1)
-        for name in 0..<80 { lost.add(UInt64(name), 1) }
+        for id in 0..<80 { lost.add(UInt64(id), 1) }
         var next = lost
-        next.life = Life(99)
+        next.generation = WriterGeneration(99)
         lost.add(777, 1000)
         next.add(777, 1000)
-        next.cell = .grown(
-            by: Increment(name: 778, amount: 1), of: next.author,
-            beside: next.written + lost.written)
-        for name in 1000..<1200 { next.add(UInt64(name), 1) }
+        next.cell = .incremented(
+            by: Increment(id: 778, amount: 1), of: next.author,
+            beside: next.authored + lost.authored)
+        for id in 1000..<1200 { next.add(UInt64(id), 1) }
         #expect(value([next]) == 80 + 1000 + 1 + 200)
     }
 
     @Test func `keep a real duplicate listed when a hostile node claims very many`() {
-        var (one, other, liar) = (Server(1), Server(2), Server(3))
+        var (one, other, hostile) = (Server(1), Server(2), Server(3))
         one.add(7, 5)
         other.add(7, 5)
-        for name in 100..<500 {
-            var entry = CounterCell.Entry(life: liar.life)
+        for id in 100..<500 {
+            var entry = CounterCell.Entry(generation: hostile.generation)
             entry.recent = one.cell?.entries.last?.recent ?? []
             entry.count = UInt64(entry.recent.count)
-            liar.cell = CounterCell([entry])
-            one.add(UInt64(name), 1, beside: other.written + liar.written)
+            hostile.cell = CounterCell([entry])
+            one.add(UInt64(id), 1, beside: other.authored + hostile.authored)
         }
         #expect(one.cell?.entries.last?.shared.count == CounterSpecification.sharedMax)
         #expect(value([one, other]) == 5 + 400)
@@ -144,11 +144,14 @@ import Testing
 
     @Test func `ignore another generation's claims about the current one`() throws {
         var one = Server(1)
-        for name in 0..<5 { one.add(UInt64(name), 10) }
-        var (lie, own) = (CounterCell.Entry(life: one.life), CounterCell.Entry(life: Life(8)))
-        (lie.count, own.count) = (Dot.sequenceMax, 1)
-        let copy = Author(node: one.node, life: Life(8))
-        one.add(50, 10, beside: [.init(copy, CounterCell([lie, own]))])
+        for id in 0..<5 { one.add(UInt64(id), 10) }
+        var (forged, own) = (
+            CounterCell.Entry(generation: one.generation),
+            CounterCell.Entry(generation: WriterGeneration(8))
+        )
+        (forged.count, own.count) = (Dot.sequenceMax, 1)
+        let copy = Author(node: one.node, generation: WriterGeneration(8))
+        one.add(50, 10, beside: [.init(copy, CounterCell([forged, own]))])
         #expect(one.cell?.entries.last?.total == 60)
         let cell = try #require(one.cell)
         #expect(try CounterCell(decoding: cell.encoded) == cell)
@@ -158,33 +161,33 @@ import Testing
         throws
     {
         var lost = Server(1)
-        for name in 0..<5 { lost.add(UInt64(name), 10) }
+        for id in 0..<5 { lost.add(UInt64(id), 10) }
         var next = lost
-        next.life = Life(99)
-        for name in 5..<9 { lost.add(UInt64(name), 10) }
-        for name in 20..<23 { next.add(UInt64(name), 1) }
+        next.generation = WriterGeneration(99)
+        for id in 5..<9 { lost.add(UInt64(id), 10) }
+        for id in 20..<23 { next.add(UInt64(id), 1) }
         #expect(value([lost, next]) == 93)
         let (one, other) = (try #require(lost.cell), try #require(next.cell))
-        #expect(!one.counts(other) && !other.counts(one))
-        let joined = CounterCell.grown(
-            by: Increment(name: 50, amount: 100), of: next.author,
-            beside: lost.written + next.written)
-        #expect(joined.counts(one) && joined.counts(other))
+        #expect(!one.includes(other) && !other.includes(one))
+        let joined = CounterCell.incremented(
+            by: Increment(id: 50, amount: 100), of: next.author,
+            beside: lost.authored + next.authored)
+        #expect(joined.includes(one) && joined.includes(other))
         next.cell = joined
         #expect(value([next]) == 193)
     }
 
     @Test func `stay bounded in size however often the server restarts`() {
         var server = Server(1)
-        var live: [CounterCell.Written] = []
+        var live: [CounterCell.Authored] = []
         for start in 0..<500 {
-            server.life = Life(UInt64(start) << 20 + 7)
+            server.generation = WriterGeneration(UInt64(start) << 20 + 7)
             for sale in 0..<3 {
-                let one = Increment(name: UInt64(start * 3 + sale), amount: -1)
-                let cell = CounterCell.grown(by: one, of: server.author, beside: live)
-                #expect(cell.entries.count <= CounterTuning.livesMax)
+                let one = Increment(id: UInt64(start * 3 + sale), amount: -1)
+                let cell = CounterCell.incremented(by: one, of: server.author, beside: live)
+                #expect(cell.entries.count <= CounterTuning.generationsMax)
                 #expect(cell.encoded.count < 2500)
-                live = live.filter { !cell.counts($0.cell) } + [.init(server.author, cell)]
+                live = live.filter { !cell.includes($0.cell) } + [.init(server.author, cell)]
             }
         }
         #expect(live.count == 8)
@@ -193,55 +196,56 @@ import Testing
 
     @Test func `of both branches of a fork count, and neither supersedes the other`() throws {
         var one = Server(1)
-        for name in 0..<5 { one.add(UInt64(name), 10) }
+        for id in 0..<5 { one.add(UInt64(id), 10) }
         var other = one
-        for name in 5..<9 { one.add(UInt64(name), 10) }
-        for name in 20..<26 { other.add(UInt64(name), 1) }
+        for id in 5..<9 { one.add(UInt64(id), 10) }
+        for id in 20..<26 { other.add(UInt64(id), 1) }
         // Both branches apply the same retried request.
         one.add(77, 1000)
         other.add(77, 1000)
         #expect(value([one, other]) == 1096)
         let (mine, theirs) = (try #require(one.cell), try #require(other.cell))
-        #expect(!mine.counts(theirs) && !theirs.counts(mine))
-        guard let again = mine.again(beside: [theirs], in: Life(500)) else {
+        #expect(!mine.includes(theirs) && !theirs.includes(mine))
+        guard let rewritten = mine.rewritten(beside: [theirs], in: WriterGeneration(500)) else {
             Issue.record("the cell was not rewritten")
             return
         }
-        #expect((try? CounterCell(decoding: again.encoded)) == again)
+        #expect((try? CounterCell(decoding: rewritten.encoded)) == rewritten)
         // Rewriting the cell more than once does not change the value.
-        for life in [600, 700] {
-            let twice = mine.again(beside: [theirs], in: Life(UInt64(life)))
-            let cells = [again, theirs] + (twice.map { [$0] } ?? [])
+        for generation in [600, 700] {
+            let twice = mine.rewritten(beside: [theirs], in: WriterGeneration(UInt64(generation)))
+            let cells = [rewritten, theirs] + (twice.map { [$0] } ?? [])
             #expect(CounterSum(cells.map { (one.node, $0) }).value == 1096)
         }
-        #expect(mine.again(beside: [theirs, again], in: Life(800)) == nil)
-        #expect(theirs.again(beside: [theirs], in: Life(500)) == nil)
+        #expect(mine.rewritten(beside: [theirs, rewritten], in: WriterGeneration(800)) == nil)
+        #expect(theirs.rewritten(beside: [theirs], in: WriterGeneration(500)) == nil)
     }
 
     @Test func `with equal content are ordered by dot, within one node only`() {
         var one = Server(1)
         one.add(1, 1)
         let dots = [1, 2].map {
-            Dot(author: Author(node: one.node, life: one.life), sequence: $0)
+            Dot(author: Author(node: one.node, generation: one.generation), sequence: $0)
         }
         let versions = dots.map {
             Version(
                 dot: $0, context: .empty, stamp: HybridTime(1), merge: .counter, cell: one.cell)
         }
-        #expect(versions[1].supersedes(versions[0], lives: ScopeLives()))
-        #expect(!versions[0].supersedes(versions[1], lives: ScopeLives()))
-        let stranger = Version(
-            dot: Dot(author: Author(node: TestMesh.bytes(9, 9), life: one.life), sequence: 9),
+        #expect(versions[1].supersedes(versions[0], generations: ScopeGenerations()))
+        #expect(!versions[0].supersedes(versions[1], generations: ScopeGenerations()))
+        let otherNode = Version(
+            dot: Dot(
+                author: Author(node: TestMesh.bytes(9, 9), generation: one.generation), sequence: 9),
             context: .empty, stamp: HybridTime(1), merge: .counter, cell: one.cell)
-        #expect(!stranger.supersedes(versions[0], lives: ScopeLives()))
+        #expect(!otherNode.supersedes(versions[0], generations: ScopeGenerations()))
     }
 
     @Test func `with the greatest possible totals do not overflow`() throws {
-        let most = CounterSpecification.amountMax
+        let limit = CounterSpecification.amountMax
         let cells = (0..<9).map { number in
-            let entries = (0..<CounterSpecification.livesMax).map { life in
-                var entry = CounterCell.Entry(life: Life(UInt64(life)))
-                (entry.count, entry.total) = (Dot.sequenceMax, number == 0 ? -most : most)
+            let entries = (0..<CounterSpecification.generationsMax).map { generation in
+                var entry = CounterCell.Entry(generation: WriterGeneration(UInt64(generation)))
+                (entry.count, entry.total) = (Dot.sequenceMax, number == 0 ? -limit : limit)
                 return entry
             }
             return (
@@ -249,9 +253,9 @@ import Testing
             )
         }
         for (_, cell) in cells { #expect(try CounterCell(decoding: cell.encoded) == cell) }
-        #expect(CounterSum(cells).value == most)
-        #expect(cells[1].cell.counts(cells[2].cell))
-        #expect(cells[0].cell.again(beside: [], in: Life(1)) != nil)
+        #expect(CounterSum(cells).value == limit)
+        #expect(cells[1].cell.includes(cells[2].cell))
+        #expect(cells[0].cell.rewritten(beside: [], in: WriterGeneration(1)) != nil)
     }
 }
 
@@ -280,8 +284,8 @@ import Testing
         (#"[1,2]"#, #"{"a":"b","c":null}"#, #"{"a":"b"}"#),
         ("{}", #"{"a":{"bb":{"ccc":null}}}"#, #"{"a":{"bb":{}}}"#),
     ])
-    func `does what RFC 7396 says`(target: String, patch: String, wanted: String) {
-        #expect(merge(patch, target) == wanted)
+    func `does what RFC 7396 says`(target: String, patch: String, expected: String) {
+        #expect(merge(patch, target) == expected)
     }
 
     @Test func `replaces a target that is not an object`() {

@@ -8,15 +8,15 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
-    Author(node: TestMesh.bytes(node, 0), life: Life(life))
+private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
+    Author(node: TestMesh.bytes(node, 0), generation: WriterGeneration(generation))
 }
 
 @Suite struct `A record` {
     private func record(context: Int = 1, body: Int = 3) throws -> Record {
         let seen = (0..<context).map { index in
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))
-            return Dot(author: Author(node: node, life: Life(1)), sequence: 9)
+            return Dot(author: Author(node: node, generation: WriterGeneration(1)), sequence: 9)
         }
         return Record(
             kind: .put, stamp: HybridTime(77), key: try RecordKey("a/b"), context: Context(seen),
@@ -26,19 +26,19 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
     @Test func `carries its request ID, and a malformed one is ignored`()
         throws
     {
-        let name = RequestName(
-            name: RequestName.name(of: "till-4/17"), index: 2, count: 3, isNew: true)
-        #expect(name.field.bytes.count + 3 == RequestName.fieldByteCount)
-        #expect(RequestName(Extensions([name.field])) == name)
-        #expect(RequestName(.none) == nil)
-        let good = name.field.bytes
+        let request = RequestInfo(
+            id: RequestInfo.id(of: "till-4/17"), index: 2, count: 3, isNew: true)
+        #expect(request.field.bytes.count + 3 == RequestInfo.fieldByteCount)
+        #expect(RequestInfo(Extensions([request.field])) == request)
+        #expect(RequestInfo(.none) == nil)
+        let good = request.field.bytes
         // Index too high, zero count, unknown flag, truncated, trailing byte, count too high.
         for bad in [
             good.prefix(16) + [3, 0, 3, 0, 1], good.prefix(16) + [0, 0, 0, 0, 1],
             good.dropLast() + [2], good.dropLast(), good + [0], good.prefix(16) + [0, 0, 1, 5, 0],
         ] {
-            let field = Extensions.Field(tag: RequestName.tag, bytes: Array(bad))
-            #expect(RequestName(Extensions([field])) == nil)
+            let field = Extensions.Field(tag: RequestInfo.tag, bytes: Array(bad))
+            #expect(RequestInfo(Extensions([field])) == nil)
         }
     }
 
@@ -62,10 +62,10 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         #expect(throws: WireError.tooLong("body", 65_537, limit: 65_536)) {
             try Record(decoding: long)
         }
-        let most = Context.entriesMax
-        #expect(throws: Never.self) { try Record(decoding: record(context: most).encoded) }
-        let wide = try record(context: most + 1).encoded
-        #expect(throws: WireError.tooLong("context", most + 1, limit: most)) {
+        let limit = Context.entriesMax
+        #expect(throws: Never.self) { try Record(decoding: record(context: limit).encoded) }
+        let wide = try record(context: limit + 1).encoded
+        #expect(throws: WireError.tooLong("context", limit + 1, limit: limit)) {
             try Record(decoding: wide)
         }
     }
@@ -160,7 +160,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
 @Suite struct `The merge rule` {
     /// The versions written by nodes that are sometimes restored from a snapshot.
     private struct History {
-        var lives = ScopeLives()
+        var generations = ScopeGenerations()
         var versions: [Version] = []
     }
 
@@ -169,36 +169,37 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         var sequence: UInt64 = 0
         var live: [Version] = []
         /// The last known sequence number of each of its earlier generations.
-        var own: [Life: UInt64] = [:]
+        var own: [WriterGeneration: UInt64] = [:]
     }
 
     private func history(_ seed: UInt64, writers count: Int, writes: Int) -> History {
         var generator = SeededGenerator(seed: seed)
         var history = History()
         var writers = (0..<count).map { Writer(author: author(UInt8($0))) }
-        var images: [Writer?] = Array(repeating: nil, count: count)
+        var snapshots: [Writer?] = Array(repeating: nil, count: count)
         for number in 0..<writes {
-            let place = Int(generator.next() % UInt64(count))
+            let index = Int(generator.next() % UInt64(count))
             switch generator.next() % 8 {
-            case 0: images[place] = writers[place]
+            case 0: snapshots[index] = writers[index]
             case 1:
-                guard let image = images[place] else { break }
+                guard let snapshot = snapshots[index] else { break }
                 // Restore the snapshot and start a generation that inherits its contents.
-                writers[place] = image
-                let node = image.author.node
-                writers[place].own[image.author.life] = image.sequence
-                writers[place].author = Author(node: node, life: Life(UInt64(number) + 100))
-                writers[place].sequence = 0
-                history.lives[node: node].add(
-                    writers[place].author.life,
-                    inherits: writers[place].own.filter { $0.value > 0 }
-                        .map { Inheritance(life: $0.key, through: $0.value) })
+                writers[index] = snapshot
+                let node = snapshot.author.node
+                writers[index].own[snapshot.author.generation] = snapshot.sequence
+                writers[index].author = Author(
+                    node: node, generation: WriterGeneration(UInt64(number) + 100))
+                writers[index].sequence = 0
+                history.generations[node: node].add(
+                    writers[index].author.generation,
+                    inherits: writers[index].own.filter { $0.value > 0 }
+                        .map { Inheritance(generation: $0.key, through: $0.value) })
             default: break
             }
             for version in history.versions where generator.next() % 3 == 0 {
-                writers[place].live = add(version, to: writers[place].live, history.lives)
+                writers[index].live = add(version, to: writers[index].live, history.generations)
             }
-            write(&writers[place], &history, stamp: generator.next() % 4)
+            write(&writers[index], &history, stamp: generator.next() % 4)
         }
         return history
     }
@@ -207,18 +208,20 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         writer.sequence += 1
         let dot = Dot(author: writer.author, sequence: writer.sequence)
         let write = Version(dot: dot, context: .empty, stamp: HybridTime(0), merge: .register)
-        let context = Merge.context(of: write, after: writer.live, lives: history.lives)
+        let context = Merge.context(of: write, after: writer.live, generations: history.generations)
         let version = Version(
             dot: dot, context: context, stamp: HybridTime(stamp), merge: .register)
-        writer.live = add(version, to: writer.live, history.lives)
+        writer.live = add(version, to: writer.live, history.generations)
         history.versions.append(version)
     }
 
-    private func add(_ version: Version, to live: [Version], _ lives: ScopeLives) -> [Version] {
+    private func add(_ version: Version, to live: [Version], _ generations: ScopeGenerations)
+        -> [Version]
+    {
         if live.contains(version) { return live }
-        switch Merge.integrate(version, into: live, lives: lives) {
+        switch Merge.integrate(version, into: live, generations: generations) {
         case .superseded: return live
-        case .lives(let gone): return live.filter { !gone.contains($0.dot) } + [version]
+        case .live(let superseded): return live.filter { !superseded.contains($0.dot) } + [version]
         }
     }
 
@@ -226,14 +229,14 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         for seed in 0..<300 {
             let history = history(UInt64(seed), writers: 4, writes: 14)
             let versions = history.versions
-            let wanted = Set(versions.reduce([]) { add($1, to: $0, history.lives) })
+            let expected = Set(versions.reduce([]) { add($1, to: $0, history.generations) })
             var generator = SeededGenerator(seed: UInt64(seed))
             for _ in 0..<10 {
                 var order = versions + versions.prefix(4)
                 for index in order.indices.reversed() {
                     order.swapAt(index, Int(generator.next() % UInt64(index + 1)))
                 }
-                #expect(Set(order.reduce([]) { add($1, to: $0, history.lives) }) == wanted)
+                #expect(Set(order.reduce([]) { add($1, to: $0, history.generations) }) == expected)
             }
         }
     }
@@ -241,32 +244,33 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
     @Test func `supersedes exactly the versions that a writer had seen`() {
         for seed in 0..<300 {
             var generator = SeededGenerator(seed: UInt64(seed))
-            var lives = ScopeLives()
+            var generations = ScopeGenerations()
             var writers = (0..<3).map { Writer(author: author(UInt8($0))) }
             var seen: [Dot: Set<Dot>] = [:]
             var all: [Version] = []
             for number in 0..<12 {
-                let place = Int(generator.next() % 3)
+                let index = Int(generator.next() % 3)
                 if generator.next() % 5 == 0 {
                     // Start a generation that inherits nothing, as after the loss of a disk.
-                    let node = writers[place].author.node
-                    writers[place] = Writer(
-                        author: Author(node: node, life: Life(UInt64(number) + 50)))
+                    let node = writers[index].author.node
+                    writers[index] = Writer(
+                        author: Author(
+                            node: node, generation: WriterGeneration(UInt64(number) + 50)))
                 }
                 for version in all where generator.next() % 2 == 0 {
-                    writers[place].live = add(version, to: writers[place].live, lives)
+                    writers[index].live = add(version, to: writers[index].live, generations)
                 }
-                let before = writers[place].live.map(\.dot)
-                var history = History(lives: lives, versions: [])
-                write(&writers[place], &history, stamp: 1)
-                lives = history.lives
+                let before = writers[index].live.map(\.dot)
+                var history = History(generations: generations, versions: [])
+                write(&writers[index], &history, stamp: 1)
+                generations = history.generations
                 guard let version = history.versions.first else { continue }
                 seen[version.dot] = before.reduce(into: Set(before)) {
                     $0.formUnion(seen[$1] ?? [])
                 }
                 all.append(version)
             }
-            let live = Set(all.reduce([]) { add($1, to: $0, lives) }.map(\.dot))
+            let live = Set(all.reduce([]) { add($1, to: $0, generations) }.map(\.dot))
             let replaced = seen.values.reduce(into: Set<Dot>()) { $0.formUnion($1) }
             #expect(live == Set(all.map(\.dot)).subtracting(replaced), "seed \(seed)")
         }
@@ -278,10 +282,11 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
             return Version(dot: dot, context: context, stamp: HybridTime(stamp), merge: .register)
         }
         let future = version(1, .empty, stamp: .max)
-        let context = Merge.context(of: version(2, .empty), after: [future], lives: ScopeLives())
+        let context = Merge.context(
+            of: version(2, .empty), after: [future], generations: ScopeGenerations())
         let informed = version(2, context)
-        #expect(add(informed, to: [future], ScopeLives()) == [informed])
-        #expect(add(future, to: [informed], ScopeLives()) == [informed])
+        #expect(add(informed, to: [future], ScopeGenerations()) == [informed])
+        #expect(add(future, to: [informed], ScopeGenerations()) == [informed])
     }
 
     @Test func `supersedes an author's earlier versions without a context`() {
@@ -291,7 +296,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
                 Version(
                     dot: Dot(author: author(1), sequence: UInt64(sequence)), context: .empty,
                     stamp: HybridTime(1), merge: .register),
-                to: live, ScopeLives())
+                to: live, ScopeGenerations())
         }
         #expect(live.map(\.dot.sequence) == [1000])
     }
@@ -306,8 +311,8 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         let value = Version(
             dot: Dot(author: author(2), sequence: 1), context: Context([entry.dot]),
             stamp: HybridTime(9), merge: .register)
-        #expect(add(later, to: [entry], ScopeLives()).count == 2)
-        #expect(add(value, to: [entry], ScopeLives()).count == 2)
+        #expect(add(later, to: [entry], ScopeGenerations()).count == 2)
+        #expect(add(value, to: [entry], ScopeGenerations()).count == 2)
     }
 }
 
@@ -325,12 +330,12 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
 
     @Test func `has an ID that depends on its namespace and its content`() throws {
         let mesh = try TestMesh().root.meshID
-        let names = [
+        let ids = [
             NamespacePolicy.menu.id(for: "menu", in: mesh),
             NamespacePolicy.menu.id(for: "other", in: mesh),
             NamespacePolicy.orders.id(for: "menu", in: mesh),
         ]
-        #expect(Set(names).count == 3)
+        #expect(Set(ids).count == 3)
     }
 }
 

@@ -24,11 +24,13 @@ import Testing
         let original: [UInt8] = node + u64(7) + u64(5) + u64(100)
         let overruled: [UInt8] = node + u64(8) + u64(3) + u64(90)
         let bytes: [UInt8] = original + [2, 1] + overruled
-        func write(_ life: UInt64, _ sequence: UInt64, _ stamp: UInt64) -> Reassertion.Write {
-            let dot = Dot(author: Author(node: .zero, life: Life(life)), sequence: sequence)
+        func write(_ generation: UInt64, _ sequence: UInt64, _ stamp: UInt64) -> Reassertion.Write {
+            let dot = Dot(
+                author: Author(node: .zero, generation: WriterGeneration(generation)),
+                sequence: sequence)
             return Reassertion.Write(dot: dot, origin: HybridTime(stamp))
         }
-        let mark = Reassertion(of: write(7, 5, 100), generation: 2, overruling: [write(8, 3, 90)])
+        let mark = Reassertion(of: write(7, 5, 100), depth: 2, overruling: [write(8, 3, 90)])
         #expect(mark.field.bytes == bytes)
         #expect(Reassertion(field(131, bytes)) == mark)
         #expect(Reassertion(field(131, bytes + [0])) == nil)
@@ -39,7 +41,7 @@ import Testing
 
     @Test func `hold a cancellation that applies only if the other copy is present`() throws {
         func cell(count: UInt64, total: Int64, _ extensions: Extensions = .none) throws -> Record {
-            var entry = CounterCell.Entry(life: Life(9))
+            var entry = CounterCell.Entry(generation: WriterGeneration(9))
             (entry.count, entry.total) = (count, total)
             return Record(
                 kind: .put, stamp: HybridTime(1), key: try RecordKey("k"), context: .empty,

@@ -16,12 +16,12 @@ import Testing
     private let scope: Scope = Scope("stock@site/s1")!
 
     private func directory(
-        at own: NodeID, _ records: [ShareCustody] = [], away: Set<NodeID> = []
+        at own: NodeID, _ records: [ShareCustody] = [], unreachable: Set<NodeID> = []
     ) -> RightsDirectory {
         var directory = RightsDirectory(own: own, site: "s1")
         let lost: RightsDirectory.Server.State = .unreachable(since: Instant(nanoseconds: 0))
         directory.apply(
-            .site("s1", [a, b, c].map { .init($0, away.contains($0) ? lost : .alive) }))
+            .site("s1", [a, b, c].map { .init($0, unreachable.contains($0) ? lost : .alive) }))
         directory.apply(.custody(ShareCustody.latest(of: records)))
         return directory
     }
@@ -37,8 +37,12 @@ import Testing
     /// The shares of a, b and c are 1, 10 and 100, so each digit counts the users of one.
     private func spendable(at node: NodeID, _ directory: RightsDirectory) -> Int64 {
         let cells: [(node: NodeID, cell: CounterCell)] = zip([a, b, c], [Int64(1), 10, 100]).map {
-            let addition = Increment(name: UInt64($1), amount: $1)
-            return ($0, .grown(by: addition, of: Author(node: $0, life: Life(1)), beside: []))
+            let addition = Increment(id: UInt64($1), amount: $1)
+            return (
+                $0,
+                .incremented(
+                    by: addition, of: Author(node: $0, generation: WriterGeneration(1)), beside: [])
+            )
         }
         return CounterRights(cells, succession: directory.succession(in: scope)).of(node)
     }
@@ -118,8 +122,8 @@ import Testing
 
     @Test func `overrides a release of the owner, and yields to one of the holder`() {
         let share = ShareCustody(of: c, serial: 2, from: b, to: b)
-        var heir: RightsDirectory = directory(at: a, [share], away: [b, c])
-        #expect(Set(heir.blockers.values) == [CounterCell.Transfer.name(of: b)])
+        var heir: RightsDirectory = directory(at: a, [share], unreachable: [b, c])
+        #expect(Set(heir.blockers.values) == [CounterCell.Transfer.shortID(of: b)])
         heir.apply(.released([c]))
         #expect(spendable(at: a, heir) == 1)
         heir.apply(.released([b]))

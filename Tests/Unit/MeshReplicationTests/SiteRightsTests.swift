@@ -16,7 +16,7 @@ private struct Shop {
     private var random: SeededGenerator
     private let key: RecordKey
     private var authors: [Author] = []
-    private var known: [[Int: CounterCell.Written]] = Array(repeating: [:], count: 5)
+    private var known: [[Int: CounterCell.Authored]] = Array(repeating: [:], count: 5)
     private var dead: Int?
     /// The servers that have learnt of the dead server's release.
     private var informed: Set<Int> = []
@@ -24,7 +24,10 @@ private struct Shop {
     init(seed: UInt64) throws {
         (random, key) = (SeededGenerator(seed: seed), try RecordKey("article-\(seed)"))
         for number in (UInt8(1)...5).shuffled(using: &random) {
-            authors.append(Author(node: TestMesh.bytes(number, number), life: Life(UInt64(number))))
+            authors.append(
+                Author(
+                    node: TestMesh.bytes(number, number),
+                    generation: WriterGeneration(UInt64(number))))
         }
     }
 
@@ -34,9 +37,10 @@ private struct Shop {
         var directory = RightsDirectory(own: authors[server].node, site: server < 3 ? "s1" : "hq")
         let servers: [RightsDirectory.Server] = Self.sellers.map { index in
             // The centre has not noticed the death, so rights keep arriving for the dead server.
-            let isAway: Bool = index == dead && server < 3
+            let isUnreachable: Bool = index == dead && server < 3
             return .init(
-                authors[index].node, isAway ? .unreachable(since: Instant(nanoseconds: 0)) : .alive)
+                authors[index].node,
+                isUnreachable ? .unreachable(since: Instant(nanoseconds: 0)) : .alive)
         }
         directory.apply(.site("s1", servers))
         if let dead, informed.contains(server) { directory.apply(.released([authors[dead].node])) }
@@ -64,11 +68,11 @@ private struct Shop {
         _ amount: Int64, at server: Int, id: UInt64? = nil, giving: [CounterCell.Transfer] = []
     ) throws {
         let author: Author = authors[server]
-        var cell: CounterCell = .grown(
-            by: Increment(name: id ?? random.next(), amount: amount), of: author,
+        var cell: CounterCell = .incremented(
+            by: Increment(id: id ?? random.next(), amount: amount), of: author,
             beside: Array(known[server].values))
         if amount <= 0 {
-            cell.claim(rights(at: server).inherited(by: author.node), in: author.life)
+            cell.claim(rights(at: server).inherited(by: author.node), in: author.generation)
         }
         let transfers = giving + spread(at: server).transfers(of: amount, key: key)
         let record = try #require(cell.giving(transfers)).record(key, stamp: HybridTime(1))
@@ -77,7 +81,7 @@ private struct Shop {
     }
 
     mutating func publish(_ server: Int) {
-        let cell: CounterCell.Written? = known[server][server]
+        let cell: CounterCell.Authored? = known[server][server]
         for other in known.indices { known[other][server] = cell }
     }
 
@@ -95,19 +99,19 @@ private struct Shop {
         case 1...2 where available > 0: try write(-min(amount, available), at: server)
         case 3...4 where available > 0 && server != other:
             let receiver: NodeID = authors[other].node
-            let gift: Int64 =
-                CounterRights.gift(wanted: amount, of: available)
+            let transfer: Int64 =
+                CounterRights.transferAmount(requested: amount, of: available)
                 + rights(at: server).surcharge(from: authors[server].node, to: receiver)
             try write(
                 0, at: server,
-                giving: [.init(to: CounterCell.Transfer.name(of: receiver), amount: gift)])
+                giving: [.init(to: CounterCell.Transfer.shortID(of: receiver), amount: transfer)])
         case 5:
             let shares = spread(at: server).rebalancing(available, of: rights(at: server), key: key)
             if !shares.isEmpty { try write(0, at: server, giving: shares) }
         case 6 where server < 3: informed.insert(server)
         case 7 where server < 3 && draw(3) == 0: killOrRevive(server)
         default:
-            let cell: CounterCell.Written? = known[other][other]
+            let cell: CounterCell.Authored? = known[other][other]
             known[server][other] = cell
         }
     }
@@ -121,10 +125,11 @@ private struct Shop {
             return publish(server)
         }
         for neighbour in Self.sellers {
-            let cell: CounterCell.Written? = known[neighbour][neighbour]
+            let cell: CounterCell.Authored? = known[neighbour][neighbour]
             known[returning][neighbour] = cell
         }
-        authors[returning] = Author(node: authors[returning].node, life: Life(random.next()))
+        authors[returning] = Author(
+            node: authors[returning].node, generation: WriterGeneration(random.next()))
         dead = nil
     }
 }

@@ -8,8 +8,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
-    Author(node: TestMesh.bytes(node, 0), life: Life(life))
+private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
+    Author(node: TestMesh.bytes(node, 0), generation: WriterGeneration(generation))
 }
 
 @Suite struct `An anti-entropy message` {
@@ -17,12 +17,12 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
         let turn = SyncTurn([
             .summary([UInt8](repeating: 3, count: 16), .all),
-            .inStep([UInt8](repeating: 4, count: 16)),
+            .inSync([UInt8](repeating: 4, count: 16)),
             .scopes([SyncPart.ScopeEntry(scope: Scope("menu@all")!, root: 5)]),
             .authors(
-                scope: 0, path: .root.child(3).child(15), isAnswer: true,
+                scope: 0, path: .root.child(3).child(15), isResponse: true,
                 [
-                    SyncPart.AuthorEntry(tag: 1, frontier: 300, hash: 2, isHeld: true)
+                    SyncPart.AuthorEntry(tag: 1, frontier: 300, hash: 2, isPaused: true)
                 ]),
             .branches(scope: 1, path: .root, [UInt64](repeating: 9, count: 16)),
             .subtrees(
@@ -32,7 +32,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
                         index: 3, children: [1, 0, 2] + [UInt64](repeating: 0, count: 13))
                 ]),
             .leaves(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 0, bits: LeafBits(1)), leaf]),
-            .wants(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 9, bits: LeafBits(.max))]),
+            .requests(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 9, bits: LeafBits(.max))]),
         ])
         #expect(try SyncTurn(decoding: turn.encoded) == turn)
     }
@@ -72,13 +72,13 @@ private struct OneLog: RecordIndex {
 /// An index of many scopes with one log each. The scope at index `ahead` has one more record.
 private struct ManyScopes: RecordIndex {
     let count: Int
-    let further: Int?
+    let ahead: Int?
     private func scope(_ index: Int) -> Scope { Scope("orders@site/s\(index)")! }
     func scopes() -> [Scope] { (0..<count).map(scope).sorted() }
     func trie(of scope: Scope) -> AuthorTrie {
-        let isFurther = further.map { self.scope($0) == scope } ?? false
+        let isAhead = ahead.map { self.scope($0) == scope } ?? false
         return AuthorTrie([
-            LogState(author: author(1), frontier: isFurther ? 8 : 7, root: TestMesh.bytes(1, 1))
+            LogState(author: author(1), frontier: isAhead ? 8 : 7, root: TestMesh.bytes(1, 1))
         ])
     }
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) -> [Digest] { [] }
@@ -88,7 +88,7 @@ private struct ManyScopes: RecordIndex {
 @Suite struct `Anti-entropy over ten thousand scopes` {
     @Test func `goes through all of them, window by window`() throws {
         let (mine, theirs) = (
-            ManyScopes(count: 10_000, further: nil), ManyScopes(count: 10_000, further: 4321)
+            ManyScopes(count: 10_000, ahead: nil), ManyScopes(count: 10_000, ahead: 4321)
         )
         var differing: [Scope] = []
         var windows = 1
@@ -96,11 +96,11 @@ private struct ManyScopes: RecordIndex {
         while round < windows {
             var first = SyncSession(role: .initiator, salt: Salt([1]), round: round) { _ in true }
             var second = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
-            let answer = try second.answer(try first.begin(mine), theirs)
+            let answer = try second.receive(try first.begin(mine), theirs)
             windows = answer.windows
-            let reply = try first.answer(try SyncTurn(decoding: answer.reply.encoded), mine)
-            if !reply.isInStep {
-                let outcome = try second.answer(reply.reply, theirs)
+            let reply = try first.receive(try SyncTurn(decoding: answer.reply.encoded), mine)
+            if !reply.isInSync {
+                let outcome = try second.receive(reply.reply, theirs)
                 differing += outcome.streams.compactMap(\.scope)
             }
             round += 1
@@ -115,34 +115,34 @@ private struct ManyScopes: RecordIndex {
         let salt = Salt([1])
         var session = SyncSession(role: .responder, salt: salt) { _ in true }
         let first = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        let outcome = try session.answer(first, OneLog())
+        let outcome = try session.receive(first, OneLog())
         #expect(outcome.reply.parts.count == 1)
         // The session accepts a log's tag only after it has compared that log.
-        let begin = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [])])
-        _ = try session.answer(begin, OneLog())
+        let begin = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [])])
+        _ = try session.receive(begin, OneLog())
         var writer = WireWriter()
         writer.scope(Scope("menu@all")!)
         writer.author(OneLog().state.author)
-        return (session, salt.short(Blake2b.hash(writer.bytes)))
+        return (session, salt.shortHash(Blake2b.hash(writer.bytes)))
     }
 
     @Test(arguments: [false, true])
     func `skips the Merkle descent in scopes for which it is disabled`(isPaused: Bool) throws {
         var (session, tag) = try session()
         if isPaused { session.withoutDescent = [Scope("menu@all")!] }
-        let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isHeld: false)
+        let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isPaused: false)
         let node = SyncPart.SubtreeEntry(index: 0, children: [UInt64](repeating: 7, count: 16))
         let leaf = SyncPart.LeafEntry(leaf: 0, bits: LeafBits(3))
         for part in [
-            SyncPart.authors(scope: 0, path: .root, isAnswer: false, [log]),
+            SyncPart.authors(scope: 0, path: .root, isResponse: false, [log]),
             .subtrees(scope: 0, author: tag, level: 1, [node]),
             .leaves(scope: 0, author: tag, [leaf]),
         ] {
-            #expect(try session.answer(SyncTurn([part]), OneLog()).reply.parts.isEmpty == isPaused)
+            #expect(try session.receive(SyncTurn([part]), OneLog()).reply.parts.isEmpty == isPaused)
         }
-        let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isHeld: false)
-        let turn = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [behind])])
-        #expect(try session.answer(turn, OneLog()).streams.count == 1)
+        let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isPaused: false)
+        let turn = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [behind])])
+        #expect(try session.receive(turn, OneLog()).streams.count == 1)
     }
 
     @Test func `ignores subtrees and leaves beyond the end of the log`() throws {
@@ -150,14 +150,14 @@ private struct ManyScopes: RecordIndex {
         let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
         var (one, tag) = try session()
         let subtrees = SyncTurn([.subtrees(scope: 0, author: tag, level: 2, [node])])
-        #expect(try one.answer(subtrees, OneLog()).reply.parts.isEmpty)
+        #expect(try one.receive(subtrees, OneLog()).reply.parts.isEmpty)
         var (two, _) = try session()
         let leaf = SyncPart.LeafEntry(leaf: index, bits: LeafBits(1))
         for part in [
             SyncPart.leaves(scope: 0, author: tag, [leaf]),
-            .wants(scope: 0, author: tag, [leaf]),
+            .requests(scope: 0, author: tag, [leaf]),
         ] {
-            let outcome = try two.answer(SyncTurn([part]), OneLog())
+            let outcome = try two.receive(SyncTurn([part]), OneLog())
             #expect(outcome.reply.parts.isEmpty && outcome.streams.isEmpty)
         }
     }
@@ -166,26 +166,26 @@ private struct ManyScopes: RecordIndex {
         let secret = SyncPart.ScopeEntry(scope: Scope("orders@site/s2")!, root: 1)
         for role in [SyncSession.Role.responder, .initiator] {
             var session = SyncSession(role: role, salt: Salt([1])) { $0.namespace == "menu" }
-            #expect(throws: SyncRefusal.unknownScope) {
-                try session.answer(SyncTurn([.scopes([secret])]), OneLog())
+            #expect(throws: SyncViolation.unknownScope) {
+                try session.receive(SyncTurn([.scopes([secret])]), OneLog())
             }
         }
     }
 
     @Test func `limits the size of a response however many parts the request has`() throws {
         var (session, tag) = try session()
-        let entry = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isHeld: false)
-        let part = SyncPart.authors(scope: 0, path: .root, isAnswer: false, [entry])
+        let entry = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isPaused: false)
+        let part = SyncPart.authors(scope: 0, path: .root, isResponse: false, [entry])
         let count = SyncSpecification.partsMax
         let turn = try SyncTurn(
             decoding: SyncTurn([SyncPart](repeating: part, count: count)).encoded)
-        let outcome = try session.answer(turn, OneLog())
+        let outcome = try session.receive(turn, OneLog())
         #expect(outcome.reply.encoded.count <= SyncTuning.turnBytes)
         #expect(outcome.reply.parts.count > 1000)
         #expect(throws: WireError.tooLong("parts", count + 1, limit: count)) {
             try SyncTurn(
                 decoding: SyncTurn(
-                    [SyncPart](repeating: .wants(scope: 0, author: 1, []), count: count + 1)
+                    [SyncPart](repeating: .requests(scope: 0, author: 1, []), count: count + 1)
                 ).encoded)
         }
     }
@@ -193,22 +193,22 @@ private struct ManyScopes: RecordIndex {
     @Test func `adds up the claimed frontiers without overflowing`() throws {
         var (session, _) = try session()
         let claims = (1...10).map {
-            SyncPart.AuthorEntry(tag: $0, frontier: 1 << 62, hash: 1, isHeld: false)
+            SyncPart.AuthorEntry(tag: $0, frontier: 1 << 62, hash: 1, isPaused: false)
         }
-        let outcome = try session.answer(
-            SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, claims)]), OneLog())
+        let outcome = try session.receive(
+            SyncTurn([.authors(scope: 0, path: .root, isResponse: false, claims)]), OneLog())
         #expect(outcome.weLack == .max)
     }
 
     @Test func `ends after too many turns or at an unknown scope index`() throws {
         var (session, tag) = try session()
-        let turn = SyncTurn([.wants(scope: 0, author: tag, [])])
-        #expect(throws: SyncRefusal.endless) {
-            for _ in 0..<100 { _ = try session.answer(turn, OneLog()) }
+        let turn = SyncTurn([.requests(scope: 0, author: tag, [])])
+        #expect(throws: SyncViolation.endless) {
+            for _ in 0..<100 { _ = try session.receive(turn, OneLog()) }
         }
         var (other, _) = try self.session()
-        #expect(throws: SyncRefusal.unknownScope) {
-            try other.answer(SyncTurn([.wants(scope: 9, author: tag, [])]), OneLog())
+        #expect(throws: SyncViolation.unknownScope) {
+            try other.receive(SyncTurn([.requests(scope: 9, author: tag, [])]), OneLog())
         }
     }
 }
@@ -218,33 +218,33 @@ private struct ManyScopes: RecordIndex {
         let salt = Salt([7])
         var session = SyncSession(role: .initiator, salt: salt) { _ in true }
         _ = try session.begin(OneLog())
-        return try session.answer(SyncTurn([.inStep(proof(salt))]), OneLog())
+        return try session.receive(SyncTurn([.inSync(proof(salt))]), OneLog())
     }
 
     @Test func `is trusted if it proves that it has the same roots`() throws {
         let salt = Salt([7])
-        var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
-        var answering = SyncSession(role: .responder, salt: salt) { _ in true }
-        let reply = try answering.answer(try asking.begin(OneLog()), OneLog()).reply
-        #expect(try asking.answer(reply, OneLog()).isInStep)
+        var initiator = SyncSession(role: .initiator, salt: salt) { _ in true }
+        var responder = SyncSession(role: .responder, salt: salt) { _ in true }
+        let reply = try responder.receive(try initiator.begin(OneLog()), OneLog()).reply
+        #expect(try initiator.receive(reply, OneLog()).isInSync)
     }
 
     @Test func `is refused if its proof is wrong or echoes the summary`() throws {
-        #expect(throws: SyncRefusal.unproven) {
+        #expect(throws: SyncViolation.unproven) {
             try answer { _ in [UInt8](repeating: 0, count: 16) }
         }
-        var asking = SyncSession(role: .initiator, salt: Salt([7])) { _ in true }
-        guard case .summary(let echo, _)? = try asking.begin(OneLog()).parts.first else {
+        var initiator = SyncSession(role: .initiator, salt: Salt([7])) { _ in true }
+        guard case .summary(let echo, _)? = try initiator.begin(OneLog()).parts.first else {
             Issue.record("the first part is not a summary")
             return
         }
-        #expect(throws: SyncRefusal.unproven) { try answer { _ in echo } }
+        #expect(throws: SyncViolation.unproven) { try answer { _ in echo } }
     }
 }
 
 @Suite struct `A log that one side has paused` {
     private func compare(
-        _ mine: UInt64, _ theirs: UInt64, held: Bool, heldThere: Bool
+        _ mine: UInt64, _ theirs: UInt64, paused: Bool, pausedAtPeer: Bool
     ) throws -> (mine: SyncSession.Outcome, theirs: SyncSession.Outcome) {
         struct Index: RecordIndex {
             let frontier: UInt64
@@ -262,50 +262,52 @@ private struct ManyScopes: RecordIndex {
         }
         let salt = Salt([3])
         let log: Set = [LogName(scope: Scope("menu@all")!, author: author(1))]
-        var asking = SyncSession(role: .initiator, salt: salt, held: held ? log : []) { _ in true }
-        var answering = SyncSession(
-            role: .responder, salt: salt, held: heldThere ? log : []
+        var initiator = SyncSession(role: .initiator, salt: salt, paused: paused ? log : []) { _ in
+            true
+        }
+        var responder = SyncSession(
+            role: .responder, salt: salt, paused: pausedAtPeer ? log : []
         ) { _ in true }
-        let first = try answering.answer(
-            try asking.begin(Index(frontier: mine)), Index(frontier: theirs))
-        let second = try asking.answer(first.reply, Index(frontier: mine))
-        let third = try answering.answer(second.reply, Index(frontier: theirs))
-        let fourth = try asking.answer(third.reply, Index(frontier: mine))
+        let first = try responder.receive(
+            try initiator.begin(Index(frontier: mine)), Index(frontier: theirs))
+        let second = try initiator.receive(first.reply, Index(frontier: mine))
+        let third = try responder.receive(second.reply, Index(frontier: theirs))
+        let fourth = try initiator.receive(third.reply, Index(frontier: mine))
         return (fourth, third)
     }
 
     @Test func `is neither requested nor sent`() throws {
-        let lacking = try compare(5, 9, held: true, heldThere: false)
+        let lacking = try compare(5, 9, paused: true, pausedAtPeer: false)
         #expect(lacking.mine.streams.isEmpty && lacking.theirs.streams.isEmpty)
-        #expect(lacking.theirs.held == 1)
-        let ahead = try compare(9, 5, held: false, heldThere: true)
+        #expect(lacking.theirs.pausedCount == 1)
+        let ahead = try compare(9, 5, paused: false, pausedAtPeer: true)
         #expect(ahead.mine.streams.isEmpty && ahead.theirs.streams.isEmpty)
     }
 
     @Test func `keeps the list of scopes sorted`() throws {
         for name in ["desk@all", "notes@all"] {
             let log = LogName(scope: try #require(Scope(name)), author: author(1))
-            var asking = SyncSession(role: .initiator, salt: Salt([3])) { _ in true }
-            var answering = SyncSession(role: .responder, salt: Salt([3]), held: [log]) { _ in
+            var initiator = SyncSession(role: .initiator, salt: Salt([3])) { _ in true }
+            var responder = SyncSession(role: .responder, salt: Salt([3]), paused: [log]) { _ in
                 true
             }
-            let differing = ManyScopes(count: 3, further: nil)
-            let reply = try answering.answer(try asking.begin(differing), OneLog()).reply
+            let differing = ManyScopes(count: 3, ahead: nil)
+            let reply = try responder.receive(try initiator.begin(differing), OneLog()).reply
             #expect(try SyncTurn(decoding: reply.encoded) == reply)
         }
     }
 
     @Test func `is not sent even if that side has none of it yet`() throws {
-        let lacking = try compare(0, 9, held: true, heldThere: false)
+        let lacking = try compare(0, 9, paused: true, pausedAtPeer: false)
         #expect(lacking.mine.streams.isEmpty && lacking.theirs.streams.isEmpty)
-        let ahead = try compare(9, 0, held: false, heldThere: true)
+        let ahead = try compare(9, 0, paused: false, pausedAtPeer: true)
         #expect(ahead.mine.streams.isEmpty && ahead.theirs.streams.isEmpty)
-        let neither = try compare(0, 0, held: true, heldThere: true)
+        let neither = try compare(0, 0, paused: true, pausedAtPeer: true)
         #expect(neither.mine.streams.isEmpty && neither.theirs.streams.isEmpty)
     }
 
     @Test func `is sent once it is no longer paused`() throws {
-        let lacking = try compare(5, 9, held: false, heldThere: false)
+        let lacking = try compare(5, 9, paused: false, pausedAtPeer: false)
         #expect(lacking.theirs.streams == [.tail(Scope("menu@all")!, author(1), after: 5)])
     }
 }
@@ -341,7 +343,7 @@ private struct ManyScopes: RecordIndex {
                 LogState(
                     author: Author(
                         node: TestMesh.bytes(UInt8($0 & 255), UInt8($0 >> 8)),
-                        life: Life(1)),
+                        generation: WriterGeneration(1)),
                     frontier: $0 == changed ? 2 : 1, root: .zero)
             }
         }
@@ -354,26 +356,26 @@ private struct ManyScopes: RecordIndex {
 
     @Test func `is the same after incremental updates as after a rebuild`() {
         var generator = SeededGenerator(seed: 9)
-        var kept = AuthorTrie()
+        var updated = AuthorTrie()
         var states: [Author: LogState] = [:]
         for step in 0..<4000 {
             let name = author(UInt8(generator.next() % 200), generator.next() % 2)
             if generator.next() % 5 == 0 {
-                kept.remove(name)
+                updated.remove(name)
                 states[name] = nil
             } else {
                 let state = LogState(author: name, frontier: generator.next() % 9, root: .zero)
-                kept.set(state)
+                updated.set(state)
                 states[name] = state
             }
             guard step % 97 == 0 else { continue }
             let built = AuthorTrie(Array(states.values))
-            #expect(kept.root == built.root && kept.count == states.count)
-            #expect(kept.states == built.states)
+            #expect(updated.root == built.root && updated.count == states.count)
+            #expect(updated.states == built.states)
             let deep = AuthorTrie.Path.root.child(3).child(9)
-            #expect(kept.hash(deep) == built.hash(deep))
-            #expect(kept.states(under: deep) == built.states(under: deep))
-            #expect(kept.state(of: name) == states[name])
+            #expect(updated.hash(deep) == built.hash(deep))
+            #expect(updated.states(under: deep) == built.states(under: deep))
+            #expect(updated.state(of: name) == states[name])
         }
     }
 }

@@ -11,35 +11,36 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
-private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
+private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
 
 /// The attacker's signatures are valid, so only the checks of a commit's content can stop it.
 @Suite struct `A malicious member` {
     private let mesh: TestMesh
     private let store: Store
-    private let liar: PeerWriter
+    private let attacker: PeerWriter
 
     init() async throws {
         mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         store = try mesh.store(mesh.identity("s"))
         #expect(try await store.reconcile(with: centre) != nil)
-        liar = PeerWriter(mesh.identity("liar"))
-        try store.reader.certificates.add(liar.identity.certificate)
+        attacker = PeerWriter(mesh.identity("liar"))
+        try store.reader.certificates.add(attacker.identity.certificate)
     }
 
     @Test func `cannot harm a key with a context of invented dots`() async throws {
         try await store.put(prices, "k", "honest")
         let invented = (0..<200).map {
             Dot(
-                author: Author(node: TestMesh.bytes(UInt8($0), 7), life: Life(1 << 40)),
+                author: Author(
+                    node: TestMesh.bytes(UInt8($0), 7), generation: WriterGeneration(1 << 40)),
                 sequence: 5)
         }
-        let lie = liar.message(prices, [try liar.record("k", "poison", seen: invented)])
-        let outcome = try await store.take(lie)
+        let forged = attacker.message(prices, [try attacker.record("k", "poison", seen: invented)])
+        let outcome = try await store.receive(forged)
         #expect(outcome.stored == 0 && outcome.refusal == nil)
-        guard case .place(let log, 5)? = outcome.waits else {
-            Issue.record("it waits for \(String(describing: outcome.waits))")
+        guard case .record(let log, 5)? = outcome.waitsFor else {
+            Issue.record("it waits for \(String(describing: outcome.waitsFor))")
             return
         }
         #expect(log.scope == prices)
@@ -54,8 +55,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         try await store.put(prices, "k", "honest")
         let far = Dot(author: store.reader.author, sequence: Dot.sequenceMax)
-        let lie = liar.message(prices, [try liar.record("k", "poison", seen: [far])])
-        #expect(try await store.take(lie).waits != nil)
+        let forged = attacker.message(prices, [try attacker.record("k", "poison", seen: [far])])
+        #expect(try await store.receive(forged).waitsFor != nil)
         try await store.put(prices, "k", "again")
         #expect(try store.values(prices, "k") == ["again"])
     }
@@ -65,67 +66,69 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let writer = PeerWriter(mesh.identity("writer"))
         try store.reader.certificates.add(writer.identity.certificate)
-        let first = liar.commit(prices, [try liar.record("a")])
-        let second = liar.commit(
-            prices, [try liar.record("b", seen: [writer.dot(1)])], first: 2,
+        let first = attacker.commit(prices, [try attacker.record("a")])
+        let second = attacker.commit(
+            prices, [try attacker.record("b", seen: [writer.dot(1)])], first: 2,
             previous: first.header.id(in: mesh.root.meshID))
-        let run = liar.run([first, second])
-        let early = try await store.take(run)
+        let run = attacker.run([first, second])
+        let early = try await store.receive(run)
         #expect(early.frontier == 1 && early.stored == 1)
         #expect(
-            early.waits == .place(LogName(scope: prices, author: writer.author), sequence: 1))
-        _ = try await store.take(writer.message(prices, [try writer.record("w")]))
-        #expect(try await store.take(run).frontier == 2)
+            early.waitsFor == .record(LogName(scope: prices, author: writer.author), sequence: 1))
+        _ = try await store.receive(writer.message(prices, [try writer.record("w")]))
+        #expect(try await store.receive(run).frontier == 2)
     }
 
     @Test func `causes no deadlock with two logs that depend on each other`() async throws {
         let writer = PeerWriter(mesh.identity("writer"))
         try store.reader.certificates.add(writer.identity.certificate)
         // Superseded records are not sent, so neither log has a commit that could come first.
-        let mine = liar.message(prices, [try liar.record("a", seen: [writer.dot(2)])])
+        let mine = attacker.message(prices, [try attacker.record("a", seen: [writer.dot(2)])])
         let theirs = writer.message(
-            prices, [try writer.record("b"), try writer.record("c", seen: [liar.dot(1)])])
-        #expect(try await store.take(mine).waits != nil)
-        #expect(try await store.take(theirs).stored == 2)
-        #expect(try await store.take(mine).stored == 1)
+            prices, [try writer.record("b"), try writer.record("c", seen: [attacker.dot(1)])])
+        #expect(try await store.receive(mine).waitsFor != nil)
+        #expect(try await store.receive(theirs).stored == 2)
+        #expect(try await store.receive(mine).stored == 1)
     }
 
     @Test func `is refused for a future dot, a tombstone in a log or a critical extension`()
         async throws
     {
-        let future = try liar.record("a", seen: [liar.dot(1)])
-        #expect(try await store.take(liar.message(prices, [future])).refusal == .badContext)
+        let future = try attacker.record("a", seen: [attacker.dot(1)])
+        #expect(try await store.receive(attacker.message(prices, [future])).refusal == .badContext)
         let other = PeerWriter(mesh.identity("other"))
         try store.reader.certificates.add(other.identity.certificate)
         let gone = try other.record("o", kind: .delete)
-        #expect(try await store.take(other.message(orders, [gone])).refusal == .wrongMerge)
+        #expect(try await store.receive(other.message(orders, [gone])).refusal == .wrongMerge)
         let newer = Record(
             kind: .put, stamp: HybridTime(1), key: try RecordKey("n"), context: .empty,
             contentType: "", body: [], extensions: Extensions([.init(tag: 1, bytes: [1])]))
-        #expect(try await store.take(other.message(prices, [newer])).refusal == .newer)
+        #expect(try await store.receive(other.message(prices, [newer])).refusal == .newer)
         let skippable = Record(
             kind: .put, stamp: HybridTime(1), key: try RecordKey("n"), context: .empty,
             contentType: "", body: [], extensions: Extensions([.init(tag: 200, bytes: [1])]))
-        #expect(try await store.take(other.message(prices, [skippable])).stored == 1)
+        #expect(try await store.receive(other.message(prices, [skippable])).stored == 1)
         let refusals: [Refusal] = [.badContext, .wrongMerge, .newer, .notGranted]
         for refusal in refusals { #expect(refusal.blocksLog) }
     }
 
     @Test func `has its commit deferred if it inherits an unknown generation`() async throws {
-        let lie = liar.message(
-            prices, [try liar.record("a")], inherits: [Inheritance(life: Life(9), through: 80)])
-        #expect(try await store.take(lie).waits != nil)
+        let forged = attacker.message(
+            prices, [try attacker.record("a")],
+            inherits: [Inheritance(generation: WriterGeneration(9), through: 80)])
+        #expect(try await store.receive(forged).waitsFor != nil)
         #expect(try store.reader.liveCount(in: prices) == 0)
     }
 
     @Test func `cannot crash a server by jumping to the highest sequence numbers`() async throws {
-        let begin = liar.commit(prices, [try liar.record("w")])
-        let jump = liar.commit(
-            prices, [try liar.record("x")], first: Dot.sequenceMax - 1)
-        #expect(try await store.take(liar.run([begin, jump])).frontier == Dot.sequenceMax - 1)
+        let begin = attacker.commit(prices, [try attacker.record("w")])
+        let jump = attacker.commit(
+            prices, [try attacker.record("x")], first: Dot.sequenceMax - 1)
+        #expect(
+            try await store.receive(attacker.run([begin, jump])).frontier == Dot.sequenceMax - 1)
         try await store.put(prices, "x", "honest")
-        let next = liar.message(prices, [try liar.record("y")], first: 2)
-        #expect(try await store.take(next).isDuplicate)
+        let next = attacker.message(prices, [try attacker.record("y")], first: 2)
+        #expect(try await store.receive(next).isDuplicate)
         let other = try mesh.store(mesh.identity("o"))
         #expect(try await other.reconcile(with: store) != nil)
         #expect(try other.root(of: prices) == store.root(of: prices))
@@ -139,7 +142,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         let (one, two) = (try mesh.store(mesh.identity("a")), try mesh.store(mesh.identity("b")))
         for (side, store) in [one, two].enumerated() {
             #expect(try await store.reconcile(with: centre) != nil)
@@ -149,7 +152,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
                 let seen = try store.reader.get(RecordKey("k"), in: prices)?.versions ?? []
                 let dots = seen.flatMap { $0.record.context.dots + [$0.dot] }
                 let record = try writer.record("k", "\(side) \(number)", seen: dots)
-                #expect(try await store.take(writer.message(prices, [record])).stored == 1)
+                #expect(try await store.receive(writer.message(prices, [record])).stored == 1)
             }
         }
         #expect(try await one.reconcile(with: two) != nil)
@@ -168,20 +171,23 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let live = (0...Context.entriesMax).map { number in
             Version(
                 dot: Dot(
-                    author: Author(node: TestMesh.bytes(1, 1), life: Life(UInt64(number))),
+                    author: Author(
+                        node: TestMesh.bytes(1, 1), generation: WriterGeneration(UInt64(number))),
                     sequence: 1),
                 context: .empty, stamp: HybridTime(1), merge: .register)
         }
-        let dot = Dot(author: Author(node: TestMesh.bytes(2, 2), life: Life(1)), sequence: 1)
+        let dot = Dot(
+            author: Author(node: TestMesh.bytes(2, 2), generation: WriterGeneration(1)), sequence: 1
+        )
         let write = Version(
             dot: dot, context: .empty, stamp: HybridTime(2), merge: .register)
         // All but one are replaced; the next write replaces that one.
-        let named = Merge.context(of: write, after: live, lives: ScopeLives()).dots
+        let named = Merge.context(of: write, after: live, generations: ScopeGenerations()).dots
         #expect(named.count == Context.entriesMax && Set(live.map(\.dot)).isSuperset(of: named))
         let wide = Version(
             dot: live[0].dot, context: Context(live.dropFirst().map(\.dot)), stamp: HybridTime(1),
             merge: .register)
-        let context = Merge.context(of: write, after: [wide], lives: ScopeLives())
+        let context = Merge.context(of: write, after: [wide], generations: ScopeGenerations())
         #expect(context.dots.count == Context.entriesMax && context.dots.contains(wide.dot))
     }
 }
@@ -249,12 +255,12 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             try record(signed(mesh.revoke)), try record(signed(mesh.enrol), of: "prices"),
         ]
         for one in bad {
-            let outcome = try await store.take(thief.message(NamespacePolicy.scope, [one]))
+            let outcome = try await store.receive(thief.message(NamespacePolicy.scope, [one]))
             #expect(outcome.refusal == .badPolicy)
         }
         #expect(try store.reader.policies.all().isEmpty)
         let good = try record(signed(mesh.enrol))
-        #expect(try await store.take(thief.message(NamespacePolicy.scope, [good])).stored == 1)
+        #expect(try await store.receive(thief.message(NamespacePolicy.scope, [good])).stored == 1)
         #expect(try store.reader.policies.current(of: "orders") == .orders)
     }
 
@@ -288,14 +294,14 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let writer = PeerWriter(mesh.identity("w"))
         try store.reader.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a")])
-        guard case .policy(_, "prices")? = try await store.take(message).waits else {
+        guard case .policy(_, "prices")? = try await store.receive(message).waitsFor else {
             Issue.record("it does not wait for its policy")
             return
         }
-        for policy in try centre.everything(of: NamespacePolicy.scope) {
-            _ = try await store.take(policy)
+        for policy in try centre.allCommits(of: NamespacePolicy.scope) {
+            _ = try await store.receive(policy)
         }
-        #expect(try await store.take(message).stored == 1)
+        #expect(try await store.receive(message).stored == 1)
     }
 }
 
@@ -304,7 +310,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         let old = PeerWriter(mesh.identity("till"))
         let new = mesh.identity("till", site: "s2", key: old.identity.nodeKey)
         for certificate in [old.identity.certificate, new.certificate] {
@@ -314,7 +320,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(
             try centre.reader.certificates.latest(of: new.certificate.node)?.ticket.site == "s2")
         #expect(
-            try await centre.take(old.message(prices, [try old.record("a", "paid")])).stored == 1)
+            try await centre.receive(old.message(prices, [try old.record("a", "paid")])).stored == 1
+        )
         let later = try mesh.store(mesh.identity("later", site: "hq", central: true))
         #expect(try await later.reconcile(with: centre) != nil)
         #expect(try later.values(prices, "a") == ["paid"])
@@ -324,7 +331,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let other = PeerWriter(mesh.identity("moved", site: "s2"))
         try strict.reader.certificates.add(other.identity.certificate)
         #expect(
-            try await strict.take(other.message(prices, [try other.record("b")])).refusal
+            try await strict.receive(other.message(prices, [try other.record("b")])).refusal
                 == .notGranted)
     }
 }

@@ -15,14 +15,14 @@ import Testing
     func `sums the increments from both sides of a partition`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
         #expect(try await site.one.add("a", 1000, "in")?.value == 1000)
-        try await site.meet()
+        try await site.sync()
         for sale in 0..<100 {
             #expect(try await site.one.add("a", -1, "one \(sale)")?.value == 999 - Int64(sale))
             _ = try await site.other.add("a", -1, "other \(sale)")
         }
-        try await site.meet()
-        #expect(try site.one.shown(stock, "a") == #"{"value":800}"#)
-        #expect(try site.other.shown(stock, "a") == #"{"value":800}"#)
+        try await site.sync()
+        #expect(try site.one.json(stock, "a") == #"{"value":800}"#)
+        #expect(try site.other.json(stock, "a") == #"{"value":800}"#)
         #expect(
             try site.one.reader.get(RecordKey("a"), in: stock)?.etag
                 == site.other.reader.get(RecordKey("a"), in: stock)?.etag)
@@ -35,15 +35,15 @@ import Testing
         #expect(try await site.one.add("a", -2, "sale") == first)
         // The other server has not received the first attempt yet.
         _ = try await site.other.add("a", -2, "sale")
-        try await site.meet()
-        #expect(try site.one.shown(stock, "a") == #"{"value":-2}"#)
+        try await site.sync()
+        #expect(try site.one.json(stock, "a") == #"{"value":-2}"#)
         _ = try await site.one.add("a", -5, "next")
-        try await site.meet()
+        try await site.sync()
         let again = try await site.other.add("a", -5, "next")
         #expect(again?.value == -7)
-        #expect(try site.other.shown(stock, "a") == #"{"value":-7}"#)
-        try await site.meet()
-        #expect(try site.one.shown(stock, "a") == #"{"value":-7}"#)
+        #expect(try site.other.json(stock, "a") == #"{"value":-7}"#)
+        try await site.sync()
+        #expect(try site.one.json(stock, "a") == #"{"value":-7}"#)
     }
 
     @Test func `recognises a retry at a neighbour after the cell has stopped listing it`()
@@ -52,7 +52,7 @@ import Testing
         let site = try await MergeSite()
         for sale in 0..<200 {
             _ = try await site.one.add("a", -1, "sale \(sale)")
-            if sale % 20 == 19 { try await site.meet() }
+            if sale % 20 == 19 { try await site.sync() }
         }
         for sale in 0..<200 {
             #expect(try await site.other.add("a", -1, "sale \(sale)")?.value == -200)
@@ -60,8 +60,8 @@ import Testing
         await #expect(throws: StoreError.idempotencyMismatch) {
             _ = try await site.other.add("a", -2, "sale 0")
         }
-        try await site.meet()
-        #expect(try site.one.shown(stock, "a") == #"{"value":-200}"#)
+        try await site.sync()
+        #expect(try site.one.json(stock, "a") == #"{"value":-200}"#)
     }
 
     @Test func `replays a conditional increment without checking the condition again`() async throws
@@ -72,7 +72,7 @@ import Testing
             scope: stock, writes: [Write(.increment(3), key, condition: .holdsNone)])
         request.idempotency = ("first", .zero)
         _ = try await site.one.writer.write(request)
-        try await site.meet()
+        try await site.sync()
         var restored = request
         restored.idempotency = ("first", .zero)
         #expect(try await site.one.writer.write(restored).first?.value == 3)
@@ -86,21 +86,21 @@ import Testing
 
     @Test func `can be decremented after two servers together exceeded the limit`() async throws {
         let site = try await MergeSite()
-        let most = CounterSpecification.amountMax
-        _ = try await site.one.add("a", most, "one")
-        _ = try await site.other.add("a", most, "other")
-        try await site.meet()
-        #expect(try site.one.shown(stock, "a") == "{\"value\":\(most)}")
+        let limit = CounterSpecification.amountMax
+        _ = try await site.one.add("a", limit, "one")
+        _ = try await site.other.add("a", limit, "other")
+        try await site.sync()
+        #expect(try site.one.json(stock, "a") == "{\"value\":\(limit)}")
         await #expect(throws: StoreError.self) { _ = try await site.one.add("a", 1, "more") }
-        #expect(try await site.one.add("a", -most, "back") != nil)
-        #expect(try await site.one.add("a", -5, "and on")?.value == most - 5)
+        #expect(try await site.one.add("a", -limit, "back") != nil)
+        #expect(try await site.one.add("a", -5, "and on")?.value == limit - 5)
     }
 
     @Test func `accepts only increments that have an idempotency key and are in range`()
         async throws
     {
         let site = try await MergeSite()
-        let most = CounterSpecification.amountMax
+        let limit = CounterSpecification.amountMax
         let key = try RecordKey("a")
         for effect in [
             Write.Effect.put(contentType: "", body: [1]), .delete, .patch(Array("{}".utf8)),
@@ -110,27 +110,27 @@ import Testing
                     WriteRequest(scope: stock, writes: [Write(effect, key)]))
             }
         }
-        await #expect(throws: StoreError.unnamed(key)) {
+        await #expect(throws: StoreError.missingIdempotencyKey(key)) {
             _ = try await site.one.writer.write(
                 WriteRequest(scope: stock, writes: [Write(.increment(1), key)]))
         }
-        for amount in [0, most + 1, .min, .max] {
+        for amount in [0, limit + 1, .min, .max] {
             await #expect(throws: StoreError.self) {
                 _ = try await site.one.add("a", amount, "\(amount)")
             }
         }
-        _ = try await site.one.add("a", most, "all")
+        _ = try await site.one.add("a", limit, "all")
         await #expect(throws: StoreError.self) { _ = try await site.one.add("a", 1, "more") }
         // The limit applies to the sum of a batch.
         var batch = WriteRequest(
-            scope: stock, writes: [most, most].map { Write(.increment($0), key) })
+            scope: stock, writes: [limit, limit].map { Write(.increment($0), key) })
         batch.first.writes[0].key = try RecordKey("b")
         batch.first.writes[1].key = try RecordKey("b")
         batch.idempotency = ("batch", .zero)
         await #expect(throws: StoreError.self) { _ = try await site.one.writer.write(batch) }
-        #expect(try site.one.shown(stock, "b") == nil)
-        #expect(try await site.one.add("a", -most, "back")?.value == 0)
-        try await site.meet()
+        #expect(try site.one.json(stock, "b") == nil)
+        #expect(try await site.one.add("a", -limit, "back")?.value == 0)
+        try await site.sync()
     }
 
     @Test func `lets one batch increment a key several times`() async throws {
@@ -144,10 +144,10 @@ import Testing
         let receipts = try await site.one.writer.write(batch)
         #expect(receipts.map(\.value).last == 5490)
         #expect(try await site.one.writer.write(batch) == receipts)
-        try await site.meet()
-        #expect(try site.other.shown(stock, "k/0") == #"{"value":5490}"#)
+        try await site.sync()
+        #expect(try site.other.json(stock, "k/0") == #"{"value":5490}"#)
         #expect(try await site.other.writer.write(batch).compactMap(\.dot).count == 180)
-        #expect(try site.other.shown(stock, "k/0") == #"{"value":5490}"#)
+        #expect(try site.other.json(stock, "k/0") == #"{"value":5490}"#)
         batch.first.writes = try (0...64).map { _ in Write(.increment(1), try RecordKey("k/0")) }
         batch.idempotency = ("many", .zero)
         let many = batch
@@ -160,14 +160,14 @@ import Testing
         let keys = try (0..<180).map { try RecordKey("k/\($0)") }
         // The server gets ten full cells, with increments from 640 earlier writer generations.
         for ten in 1...10 {
-            let lives = (1...CounterTuning.livesMax).map { UInt64(ten * 1000 + $0) }
-            var writer = PeerWriter(site.one.reader.identity, life: lives.last ?? 0)
-            writer.policies = site.liar.policies
-            let entries = lives.map { life in
-                var entry = CounterCell.Entry(life: Life(life))
+            let generations = (1...CounterTuning.generationsMax).map { UInt64(ten * 1000 + $0) }
+            var writer = PeerWriter(site.one.reader.identity, generation: generations.last ?? 0)
+            writer.policies = site.attacker.policies
+            let entries = generations.map { generation in
+                var entry = CounterCell.Entry(generation: WriterGeneration(generation))
                 entry.count = 1
                 entry.total = 1
-                entry.recent = [Increment(name: life, amount: 1)]
+                entry.recent = [Increment(id: generation, amount: 1)]
                 return entry
             }
             let cell = CounterCell(entries).encoded
@@ -176,7 +176,7 @@ import Testing
                     kind: .put, stamp: HybridTime(1), key: $0, context: .empty, contentType: "",
                     body: cell)
             }
-            #expect(try await site.one.take(writer.message(stock, records)).stored == 180)
+            #expect(try await site.one.receive(writer.message(stock, records)).stored == 180)
         }
         var batch = WriteRequest(scope: stock, writes: keys.map { Write(.increment(1), $0) })
         batch.idempotency = ("batch", .zero)
@@ -187,19 +187,20 @@ import Testing
         let site = try await MergeSite()
         let bad: [Record] = [
             try site.record([]), try site.record(site.cell(1).dropLast()),
-            try site.record(site.cell(1) + [0]), try site.record(site.cell(1, life: Life(5))),
+            try site.record(site.cell(1) + [0]),
+            try site.record(site.cell(1, generation: WriterGeneration(5))),
             try site.record([], kind: .delete),
-            try site.record(site.cell(1), seen: [site.liar.dot(1)]),
+            try site.record(site.cell(1), seen: [site.attacker.dot(1)]),
             Record(
                 kind: .put, stamp: HybridTime(1), key: try RecordKey("a"), part: [1],
                 context: .empty, contentType: "", body: site.cell(1)),
         ]
         for record in bad {
-            let outcome = try await site.one.take(site.liar.message(stock, [record]))
+            let outcome = try await site.one.receive(site.attacker.message(stock, [record]))
             #expect(outcome.refusal == .wrongMerge && outcome.stored == 0)
         }
-        let good = site.liar.message(stock, [try site.record(site.cell(1))])
-        #expect(try await site.one.take(good).stored == 1)
+        let good = site.attacker.message(stock, [try site.record(site.cell(1))])
+        #expect(try await site.one.receive(good).stored == 1)
     }
 
     @Test func `counts an increment again once the attacker who claimed it is revoked`()
@@ -207,18 +208,19 @@ import Testing
     {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 40, "delivery")
-        let request = RequestName.name(of: "delivery")
-        let stolen = Increment(name: Increment.name(of: request, at: 0), amount: 40)
-        let lie = site.liar.message(stock, [try site.record(site.cell(0, [stolen]))])
-        #expect(try await site.one.take(lie).stored == 1)
-        #expect(try site.one.shown(stock, "a") == #"{"value":0}"#)
+        let request = RequestInfo.id(of: "delivery")
+        let stolen = Increment(id: Increment.id(of: request, at: 0), amount: 40)
+        let forged = site.attacker.message(stock, [try site.record(site.cell(0, [stolen]))])
+        #expect(try await site.one.receive(forged).stored == 1)
+        #expect(try site.one.json(stock, "a") == #"{"value":0}"#)
         for number in 0..<100 { _ = try await site.one.add("a", 1, "n\(number)") }
         let document = Revocation(
-            of: site.liar.author.node, created: 1, reason: "", cuts: [], key: site.mesh.revoke,
+            of: site.attacker.author.node, created: 1, reason: "", cutoffs: [],
+            key: site.mesh.revoke,
             mesh: site.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             site.one.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
-        #expect(try site.one.shown(stock, "a") == #"{"value":140}"#)
+        #expect(try site.one.json(stock, "a") == #"{"value":140}"#)
     }
 }

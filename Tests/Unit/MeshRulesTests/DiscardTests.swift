@@ -17,7 +17,7 @@ private let orders: Scope = Scope("orders@site/s1")!
 
     init() throws {
         mesh = try TestMesh()
-        writer = PeerWriter(mesh.identity("till"), life: 1)
+        writer = PeerWriter(mesh.identity("till"), generation: 1)
     }
 
     private func define(_ retention: Retention, version: UInt64, at store: Store) async throws {
@@ -40,11 +40,11 @@ private let orders: Scope = Scope("orders@site/s1")!
                 orders, try range.map { try writer.record("k\($0)", text) },
                 first: range.lowerBound,
                 previous: last?.id(in: mesh.root.meshID))
-            #expect(try await store.take(writer.run([commit], after: last?.last)).hasAdvanced)
+            #expect(try await store.receive(writer.run([commit], after: last?.last)).hasAdvanced)
             last = commit.header
         }
         let revocation: Revocation = Revocation(
-            of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: writer.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
@@ -72,10 +72,10 @@ private let orders: Scope = Scope("orders@site/s1")!
         #expect(try store.text(orders, "k1") == nil)
         for day: UInt64 in [0, 29] {
             let page: [UInt8] = try #require(
-                try store.reader.read { try $0.mark(DiscardArchive.mark(ofPage: 0)) })
+                try store.reader.read { try $0.metadata(DiscardArchive.metadataKey(ofPage: 0)) })
             #expect(
                 String(decoding: page, as: UTF8.self).contains("secret")
-                    == (store.reader.seal == nil))
+                    == (store.reader.cipher == nil))
             #expect(try count(at: store, onDay: day) == 8)
         }
         #expect(try count(at: store, onDay: 9000, isTrusted: false) == 8)

@@ -10,7 +10,7 @@ import MeshTrust
 import Testing
 
 private let prices = Scope("prices@site/s1")!
-private let all: [String: NamespacePolicy] = ["prices": .prices]
+private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 /// A member with a valid key signs contradictory commits. That must harm only its own records, and
 /// servers must converge whatever they receive first. Of overlapping commits, the lower hash wins.
@@ -18,26 +18,28 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
 @Suite struct `An equivocating member` {
     private let mesh: TestMesh
     private let centre: Store
-    private let liar: PeerWriter
+    private let attacker: PeerWriter
     private let reader: PeerWriter
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
-        liar = PeerWriter(mesh.identity("liar"))
+        centre = try await mesh.centre(namespaces)
+        attacker = PeerWriter(mesh.identity("liar"))
         reader = PeerWriter(mesh.identity("reader"))
     }
 
     private func store(_ name: String) async throws -> Store {
         let store = try mesh.store(mesh.identity(name))
         #expect(try await store.reconcile(with: centre) != nil)
-        for one in [liar, reader] { try store.reader.certificates.add(one.identity.certificate) }
+        for peer in [attacker, reader] {
+            try store.reader.certificates.add(peer.identity.certificate)
+        }
         return store
     }
 
     private func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
 
-    private func bare(_ commit: Commit) -> Commit {
+    private func headerOnly(_ commit: Commit) -> Commit {
         Commit(
             header: commit.header, signature: commit.signature,
             proof: CommitProof(noneOf: commit.header), records: [])
@@ -48,15 +50,17 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         _ writer: PeerWriter, _ keys: [String], first: UInt64, below other: Commit? = nil,
         above lower: Commit? = nil, after previous: Commit? = nil
     ) throws -> Commit {
-        var draw = 0
+        var attempt = 0
         while true {
-            let records = try keys.map { try writer.record($0, "\(first) \(draw)") }
-            let one = writer.commit(
+            let records = try keys.map { try writer.record($0, "\(first) \(attempt)") }
+            let candidate = writer.commit(
                 prices, records, first: first, previous: previous.map { id($0) })
-            if other.map({ id(one) < id($0) }) ?? true, lower.map({ id($0) < id(one) }) ?? true {
-                return one
+            if other.map({ id(candidate) < id($0) }) ?? true,
+                lower.map({ id($0) < id(candidate) }) ?? true
+            {
+                return candidate
             }
-            draw += 1
+            attempt += 1
         }
     }
 
@@ -71,7 +75,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             records: kept.sorted().map { commit.records[$0] })
     }
 
-    private func agree(_ one: Store, _ other: Store) async throws {
+    private func expectConvergence(_ one: Store, _ other: Store) async throws {
         #expect(try await one.reconcile(with: other) != nil)
         #expect(try one.root(of: prices) == other.root(of: prices))
     }
@@ -80,105 +84,107 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     {
         let (one, other) = (try await store("one"), try await store("other"))
         // Its first generation waits for an unknown policy, and its second depends on the first.
-        var invented = liar
+        var invented = attacker
         invented.policies["prices"] = .orders
-        let waits = try await one.take(invented.message(prices, [try liar.record("x")]))
-        #expect(waits.waits != nil)
-        let second = PeerWriter(liar.identity, life: 2 << 32)
-        let naming = try second.record("k", "his", seen: [liar.dot(1)])
-        #expect(try await one.take(second.message(prices, [naming])).stored == 1)
+        let waits = try await one.receive(invented.message(prices, [try attacker.record("x")]))
+        #expect(waits.waitsFor != nil)
+        let second = PeerWriter(attacker.identity, generation: 2 << 32)
+        let dependent = try second.record("k", "his", seen: [attacker.dot(1)])
+        #expect(try await one.receive(second.message(prices, [dependent])).stored == 1)
         try await one.put(prices, "k", "sold")
         try await one.put(prices, "later", "sold too")
-        try await agree(one, other)
+        try await expectConvergence(one, other)
         #expect(try other.values(prices, "k") == ["sold"])
         #expect(try other.values(prices, "later") == ["sold too"])
     }
 
     @Test func `cannot block an honest log with a hundred unproven dots`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
-        func life(_ number: UInt64) -> PeerWriter {
-            var writer = PeerWriter(liar.identity, life: number << 32)
+        func generation(_ number: UInt64) -> PeerWriter {
+            var writer = PeerWriter(attacker.identity, generation: number << 32)
             writer.policies["prices"] = .orders
             return writer
         }
         // The other server first receives headers of a hundred irrelevant generations.
         for number in 1000..<UInt64(1100) {
-            let junk = life(number)
-            _ = try await other.take(junk.message(prices, [try junk.record("x")]))
+            let junk = generation(number)
+            _ = try await other.receive(junk.message(prices, [try junk.record("x")]))
         }
-        var places: [Dot] = []
+        var dots: [Dot] = []
         for number in 1...UInt64(100) {
-            let writer = life(number)
+            let writer = generation(number)
             #expect(
-                try await one.take(writer.message(prices, [try writer.record("x")])).waits != nil)
-            places.append(writer.dot(1))
+                try await one.receive(writer.message(prices, [try writer.record("x")])).waitsFor
+                    != nil)
+            dots.append(writer.dot(1))
         }
-        let last = PeerWriter(liar.identity, life: 2000 << 32)
-        let naming = try last.record("k", "his", seen: places.sorted())
-        #expect(try await one.take(last.message(prices, [naming])).stored == 1)
+        let last = PeerWriter(attacker.identity, generation: 2000 << 32)
+        let dependent = try last.record("k", "his", seen: dots.sorted())
+        #expect(try await one.receive(last.message(prices, [dependent])).stored == 1)
         try await one.put(prices, "k", "sold")
-        try await agree(one, other)
+        try await expectConvergence(one, other)
         #expect(try other.values(prices, "k") == ["sold"])
     }
 
     @Test func `cannot evict a losing commit by sending many subsets of another`() async throws {
         let one = try await store("one")
-        let winner = try commit(liar, ["a"], first: 1)
-        let loser = try commit(liar, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
-        let other = try commit(liar, ["b"], first: 1, above: winner)
-        _ = try await one.take(liar.run([winner]))
-        _ = try await one.take(liar.fill([other]))
-        func keptOf(_ commit: Commit) throws -> [Int] {
-            try one.reader.streams.next(.losers(of: liar.identity.certificate.node)).messages
+        let winner = try commit(attacker, ["a"], first: 1)
+        let loser = try commit(attacker, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
+        let other = try commit(attacker, ["b"], first: 1, above: winner)
+        _ = try await one.receive(attacker.run([winner]))
+        _ = try await one.receive(attacker.fill([other]))
+        func retainedOffsets(_ commit: Commit) throws -> [Int] {
+            try one.reader.streams.next(.losers(of: attacker.identity.certificate.node)).messages
                 .flatMap(
                     \.commits
                 )
                 .first { $0.header == commit.header }?.proof.presentOffsets ?? []
         }
         // The store retains the union of the records that different relays send.
-        _ = try await one.take(liar.fill([part(loser, [4])]))
-        _ = try await one.take(liar.fill([part(loser, [1, 2])]))
-        _ = try await one.take(liar.fill([part(loser, [8])]))
-        #expect(try keptOf(loser) == [1, 2, 4, 8])
+        _ = try await one.receive(attacker.fill([part(loser, [4])]))
+        _ = try await one.receive(attacker.fill([part(loser, [1, 2])]))
+        _ = try await one.receive(attacker.fill([part(loser, [8])]))
+        #expect(try retainedOffsets(loser) == [1, 2, 4, 8])
         // Send every possible subset.
         for mask in 1..<1 << 9 {
-            _ = try await one.take(
-                liar.fill([part(loser, Set((0..<9).filter { mask & (1 << $0) != 0 }))]))
+            _ = try await one.receive(
+                attacker.fill([part(loser, Set((0..<9).filter { mask & (1 << $0) != 0 }))]))
         }
-        _ = try await one.take(liar.fill([loser]))
-        #expect(try keptOf(other) == [0])
-        #expect(try keptOf(loser) == Array(0..<9))
+        _ = try await one.receive(attacker.fill([loser]))
+        #expect(try retainedOffsets(other) == [0])
+        #expect(try retainedOffsets(loser) == Array(0..<9))
     }
 
     @Test func `leaves no records beyond the frontier when a commit of a run loses`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
-        let first = try commit(liar, ["a", "b", "c"], first: 1)
-        for store in [one, other] { _ = try await store.take(liar.run([first])) }
-        let loser = try commit(liar, ["d", "e", "f"], first: 2, above: first)
-        let after = liar.commit(
-            prices, [try liar.record("g"), try liar.record("h")], first: 5, previous: id(loser))
-        _ = try await one.take(liar.run([loser, after], after: 3))
-        try await agree(one, other)
+        let first = try commit(attacker, ["a", "b", "c"], first: 1)
+        for store in [one, other] { _ = try await store.receive(attacker.run([first])) }
+        let loser = try commit(attacker, ["d", "e", "f"], first: 2, above: first)
+        let after = attacker.commit(
+            prices, [try attacker.record("g"), try attacker.record("h")], first: 5,
+            previous: id(loser))
+        _ = try await one.receive(attacker.run([loser, after], after: 3))
+        try await expectConvergence(one, other)
         // The later commit is accepted once it arrives without the loser.
-        _ = try await other.take(liar.run([after], after: 3))
-        try await agree(one, other)
+        _ = try await other.receive(attacker.run([after], after: 3))
+        try await expectConvergence(one, other)
         #expect(try one.values(prices, "g") == ["v"])
     }
 
     @Test func `cannot invalidate a referenced dot by making its commit lose`() async throws {
         let (one, late) = (try await store("one"), try await store("late"))
-        let first = try commit(liar, ["a", "b"], first: 1)
-        _ = try await one.take(liar.run([first]))
-        let rival = try commit(liar, ["c", "d"], first: 1, above: first)
-        _ = try await one.take(liar.fill([rival]))
-        let long = try commit(liar, ["e", "f", "g"], first: 3, after: first)
-        _ = try await one.take(liar.run([long]))
-        let naming = try reader.record("r", "seen", seen: [liar.dot(5)])
-        #expect(try await one.take(reader.message(prices, [naming])).stored == 1)
+        let first = try commit(attacker, ["a", "b"], first: 1)
+        _ = try await one.receive(attacker.run([first]))
+        let rival = try commit(attacker, ["c", "d"], first: 1, above: first)
+        _ = try await one.receive(attacker.fill([rival]))
+        let long = try commit(attacker, ["e", "f", "g"], first: 3, after: first)
+        _ = try await one.receive(attacker.run([long]))
+        let dependent = try reader.record("r", "seen", seen: [attacker.dot(5)])
+        #expect(try await one.receive(reader.message(prices, [dependent])).stored == 1)
         // The frontier moves back, but the proof of sequence number 5 remains.
-        let short = try commit(liar, ["h"], first: 3, below: long, after: first)
-        _ = try await one.take(liar.fill([short]))
-        try await agree(late, one)
+        let short = try commit(attacker, ["h"], first: 3, below: long, after: first)
+        _ = try await one.receive(attacker.fill([short]))
+        try await expectConvergence(late, one)
         #expect(try late.values(prices, "r") == ["seen"])
     }
 
@@ -186,17 +192,17 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         async throws
     {
         let (one, late) = (try await store("one"), try await store("late"))
-        let start = try commit(liar, ["a", "b", "c"], first: 1)
-        let long = try commit(liar, ["f", "g", "h"], first: 6)
-        let middle = try commit(liar, ["d", "e"], first: 5, below: long)
-        let low = try commit(liar, ["i", "j"], first: 4, below: middle)
-        _ = try await one.take(liar.run([start]))
-        _ = try await one.take(liar.run([long], after: 3))
-        let naming = try reader.record("r", "seen", seen: [liar.dot(8)])
-        #expect(try await one.take(reader.message(prices, [naming])).stored == 1)
-        _ = try await one.take(liar.fill([middle]))
-        _ = try await one.take(liar.fill([low]))
-        try await agree(late, one)
+        let start = try commit(attacker, ["a", "b", "c"], first: 1)
+        let long = try commit(attacker, ["f", "g", "h"], first: 6)
+        let middle = try commit(attacker, ["d", "e"], first: 5, below: long)
+        let low = try commit(attacker, ["i", "j"], first: 4, below: middle)
+        _ = try await one.receive(attacker.run([start]))
+        _ = try await one.receive(attacker.run([long], after: 3))
+        let dependent = try reader.record("r", "seen", seen: [attacker.dot(8)])
+        #expect(try await one.receive(reader.message(prices, [dependent])).stored == 1)
+        _ = try await one.receive(attacker.fill([middle]))
+        _ = try await one.receive(attacker.fill([low]))
+        try await expectConvergence(late, one)
         #expect(try late.values(prices, "r") == ["seen"])
     }
 
@@ -207,37 +213,37 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         var commits: [Commit] = []
         for (index, key) in ["a", "b", "c", "d", "e"].enumerated() {
             commits.append(
-                try commit(liar, [key], first: UInt64(index) + 1, after: commits.last))
+                try commit(attacker, [key], first: UInt64(index) + 1, after: commits.last))
         }
-        _ = try await one.take(liar.run(commits))
-        for place in [5, 2] {
+        _ = try await one.receive(attacker.run(commits))
+        for sequence in [5, 2] {
             let rival = try commit(
-                liar, ["r"], first: UInt64(place), above: commits[place - 1],
-                after: commits[place - 2])
-            #expect(try await one.take(liar.fill([rival])).isFork)
-            let shown = try one.reader.streams.next(.evidence(prices, liar.author)).messages
+                attacker, ["r"], first: UInt64(sequence), above: commits[sequence - 1],
+                after: commits[sequence - 2])
+            #expect(try await one.receive(attacker.fill([rival])).isFork)
+            let evidence = try one.reader.streams.next(.evidence(prices, attacker.author)).messages
                 .flatMap(\.commits).map(\.header.first)
-            #expect(shown.min() == UInt64(place) && shown.count >= 2)
+            #expect(evidence.min() == UInt64(sequence) && evidence.count >= 2)
         }
     }
 
     @Test func `cannot cause divergence with first commits that inherit differently`() async throws
     {
         let (one, other) = (try await store("one"), try await store("other"))
-        let old = PeerWriter(liar.identity, life: 1 << 31)
+        let old = PeerWriter(attacker.identity, generation: 1 << 31)
         let before = old.commit(prices, [try old.record("k", "old")])
-        let records = [try liar.record("x")]
-        let inheriting = liar.commit(
-            prices, records, inherits: [Inheritance(life: old.author.life, through: 1)])
-        let plain = liar.commit(prices, [try liar.record("y")])
+        let records = [try attacker.record("x")]
+        let inheriting = attacker.commit(
+            prices, records, inherits: [Inheritance(generation: old.author.generation, through: 1)])
+        let plain = attacker.commit(prices, [try attacker.record("y")])
         // No server receives sequence number 2.
-        let third = liar.commit(prices, [try liar.record("k", "new")], first: 3)
+        let third = attacker.commit(prices, [try attacker.record("k", "new")], first: 3)
         for (store, beginning) in [(one, inheriting), (other, plain)] {
-            _ = try await store.take(old.run([before]))
-            _ = try await store.take(liar.run([bare(beginning), third]))
+            _ = try await store.receive(old.run([before]))
+            _ = try await store.receive(attacker.run([headerOnly(beginning), third]))
         }
         #expect(try one.values(prices, "k") != other.values(prices, "k"))
-        try await agree(one, other)
+        try await expectConvergence(one, other)
         #expect(try one.values(prices, "k") == other.values(prices, "k"))
     }
 
@@ -247,7 +253,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     func `cannot cause divergence with values that supersede each other in a cycle`(count: Int)
         async throws
     {
-        let writers = (0..<count).map { PeerWriter(liar.identity, life: UInt64($0 + 1) << 32) }
+        let writers = (0..<count).map {
+            PeerWriter(attacker.identity, generation: UInt64($0 + 1) << 32)
+        }
         let values = try writers.enumerated().map { index, writer in
             let next = writers[(index + 1) % count]
             return writer.commit(
@@ -259,18 +267,18 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             // Later headers prove that the dots exist before their records arrive.
             for writer in writers {
                 let later = writer.commit(prices, [try writer.record("x")], first: 9)
-                #expect(try await store.take(writer.fill([later])).hasGap)
+                #expect(try await store.receive(writer.fill([later])).hasGap)
             }
             for offset in 0..<count {
                 let index = (first + offset) % count
-                let outcome = try await store.take(writers[index].run([values[index]]))
+                let outcome = try await store.receive(writers[index].run([values[index]]))
                 #expect(outcome.hasAdvanced)
             }
             stores.append(store)
         }
         for _ in 0..<3 {
             for (one, other) in zip(stores, stores.dropFirst() + stores.prefix(1)) {
-                try await agree(one, other)
+                try await expectConvergence(one, other)
             }
         }
         for store in stores {
@@ -280,7 +288,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         // An honest write supersedes all of them.
         try await stores[0].put(prices, "k", "sold")
         for store in stores.dropFirst() {
-            try await agree(store, stores[0])
+            try await expectConvergence(store, stores[0])
             #expect(try store.values(prices, "k") == ["sold"])
         }
     }
@@ -296,19 +304,19 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         try await till.put(prices, "a", "1")
         try await till.put(prices, "b", "2")
         // A clone of the machine has continued the same log.
-        let copy = PeerWriter(identity, life: till.memory.life.value)
+        let copy = PeerWriter(identity, generation: till.memory.generation.value)
         let elsewhere = copy.commit(
             prices, try ["x", "y", "z"].map { try copy.record($0, "copy \(run)") }, first: 3)
         let write = Write(.put, try RecordKey("sold"), contentType: "text/plain", body: [55])
         let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
-        let busy = PeerWriter(identity, life: 77).message(prices, others)
+        let busy = PeerWriter(identity, generation: 77).message(prices, others)
         // While the first job runs, the other two queue up and then share a transaction.
         async let first = till.writer.ingest([busy])
         async let receipts = till.writer.write(WriteRequest(scope: prices, writes: [write]))
-        async let judged = till.writer.ingest([copy.run([elsewhere])])
-        _ = try await (first, receipts, judged)
+        async let ingested = till.writer.ingest([copy.run([elsewhere])])
+        _ = try await (first, receipts, ingested)
         #expect(try till.values(prices, "sold") == ["7"])
-        try await agree(till, centre)
+        try await expectConvergence(till, centre)
         #expect(try centre.values(prices, "sold") == ["7"])
     }
 }

@@ -14,7 +14,7 @@ private let orders = Scope("orders@site/s1")!
 
 /// A consumer reads the change feed of one server, and resumes from its bookmark at another.
 @Suite(.serialized) struct `A feed consumer that fails over` {
-    private func apps(_ scope: Scope) -> Bool { !scope.isOfMesh }
+    private func isApplicationScope(_ scope: Scope) -> Bool { !scope.isBuiltIn }
 
     private func stores(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
         let mesh = try TestMesh()
@@ -25,21 +25,24 @@ private let orders = Scope("orders@site/s1")!
     }
 
     /// The bookmark of a consumer that has read a store's entire feed.
-    private func standing(_ store: Store) throws -> Bookmark {
+    private func latestBookmark(_ store: Store) throws -> Bookmark {
         try #require(
             try store.reader.bookmarks.make(
-                at: store.reader.lastPosition, of: "x", since: store.reader.damageMet, apps))
+                at: store.reader.lastPosition, of: "x", since: store.reader.corruptionEvents,
+                isApplicationScope))
     }
 
     /// The keys that `store` sends after a bookmark from `other`; nil if it demands a resync.
-    private func told(
-        _ store: Store, to place: Bookmark, of other: Store
+    private func deliveredKeys(
+        _ store: Store, after bookmark: Bookmark, of other: Store
     ) throws -> [String]? {
-        guard let start = try store.reader.bookmarks.resume(place, of: other.reader.epoch, apps)
+        guard
+            let start = try store.reader.bookmarks.resume(
+                bookmark, of: other.reader.epoch, isApplicationScope)
         else {
             return nil
         }
-        var feed = PagedFeed(store.reader, from: start, filter: .init(scopes: { !$0.isOfMesh }))
+        var feed = PagedFeed(store.reader, from: start, filter: .init(scopes: { !$0.isBuiltIn }))
         var keys: [String] = []
         while true {
             let page = try feed.nextPage(at: .zero)
@@ -55,35 +58,38 @@ private let orders = Scope("orders@site/s1")!
         let (_, one, two) = try await stores(kind)
         try await one.put(prices, "a", "1")
         try await two.put(prices, "early", "1")
-        let place = try standing(one)
-        #expect(place.checkpoint != nil)
+        let bookmark = try latestBookmark(one)
+        #expect(bookmark.checkpoint != nil)
         #expect(try await one.reconcile(with: two) != nil)
         try await two.put(prices, "late", "1")
         try await one.put(orders, "o", "1")
-        #expect(try Set(told(two, to: place, of: one) ?? []).isSuperset(of: ["early", "late"]))
+        #expect(
+            try Set(deliveredKeys(two, after: bookmark, of: one) ?? []).isSuperset(of: [
+                "early", "late",
+            ]))
         // The first server resumes from its own feed position.
-        #expect(try told(one, to: place, of: one) == ["early", "o"])
-        let other = try standing(two)
+        #expect(try deliveredKeys(one, after: bookmark, of: one) == ["early", "o"])
+        let other = try latestBookmark(two)
         #expect(try await one.reconcile(with: two) != nil)
-        #expect(try told(one, to: other, of: two)?.filter { $0 == "o" } == ["o"])
+        #expect(try deliveredKeys(one, after: other, of: two)?.filter { $0 == "o" } == ["o"])
         // A log entry is delivered once, but a recently changed value is delivered again.
-        let both = try standing(one)
+        let both = try latestBookmark(one)
         #expect(try await two.reconcile(with: one) != nil)
-        let again = Set(try #require(try told(two, to: both, of: one)))
+        let again = Set(try #require(try deliveredKeys(two, after: both, of: one)))
         #expect(again == ["a", "early", "late"])
     }
 
     @Test func `receives a log entry once although both servers stored it`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
-        let before = try standing(one)
+        let before = try latestBookmark(one)
         let request = WriteRequest(
             scope: orders, writes: [Write(.put, try RecordKey("o"), body: [1])],
             idempotency: ("sale", Blake2b.hash([1])))
         for store in [one, two] { _ = try await store.writer.write(request) }
-        let after = try standing(one)
+        let after = try latestBookmark(one)
         #expect(try await two.reconcile(with: one) != nil)
-        #expect(try told(two, to: before, of: one) == ["o"])
-        #expect(try told(two, to: after, of: one) == [])
+        #expect(try deliveredKeys(two, after: before, of: one) == ["o"])
+        #expect(try deliveredKeys(two, after: after, of: one) == [])
         withExtendedLifetime(mesh) {}
     }
 
@@ -91,19 +97,19 @@ private let orders = Scope("orders@site/s1")!
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
         for store in [one, two] { try store.reader.certificates.add(thief.identity.certificate) }
-        _ = try await one.take(thief.message(prices, [try thief.record("x", "free")]))
-        let place = try standing(one)
-        #expect(try told(two, to: place, of: one) == nil)
+        _ = try await one.receive(thief.message(prices, [try thief.record("x", "free")]))
+        let bookmark = try latestBookmark(one)
+        #expect(try deliveredKeys(two, after: bookmark, of: one) == nil)
         #expect(try await two.reconcile(with: one) != nil)
-        #expect(try told(two, to: place, of: one) == ["x"])
+        #expect(try deliveredKeys(two, after: bookmark, of: one) == ["x"])
         // The same applies if a revocation has removed them.
         let document = Revocation(
-            of: thief.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: thief.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             two.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
-        #expect(try told(two, to: place, of: one) == nil)
+        #expect(try deliveredKeys(two, after: bookmark, of: one) == nil)
     }
 
     @Test func `must resync if it has read another branch of a forked log`()
@@ -112,9 +118,9 @@ private let orders = Scope("orders@site/s1")!
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
         for store in [one, two] { try store.reader.certificates.add(clone.identity.certificate) }
-        _ = try await one.take(clone.message(prices, [try clone.record("x", "here")]))
-        _ = try await two.take(clone.message(prices, [try clone.record("x", "there")]))
-        #expect(try told(two, to: try standing(one), of: one) == nil)
+        _ = try await one.receive(clone.message(prices, [try clone.record("x", "here")]))
+        _ = try await two.receive(clone.message(prices, [try clone.record("x", "there")]))
+        #expect(try deliveredKeys(two, after: try latestBookmark(one), of: one) == nil)
     }
 
     /// The two servers hold different first commits of a forked log, but the same last commit.
@@ -127,11 +133,13 @@ private let orders = Scope("orders@site/s1")!
         let end = clone.commit(
             orders, [try clone.record("end")], first: 2,
             previous: first.header.id(in: mesh.root.meshID))
-        _ = try await one.take(clone.run([first, end]))
-        _ = try await two.take(clone.run([rival]))
-        #expect(try await two.take(clone.run([end])).isFork)
-        #expect(try told(one, to: try standing(two), of: two)?.contains("here") == true)
-        #expect(try told(two, to: try standing(one), of: one) == nil)
+        _ = try await one.receive(clone.run([first, end]))
+        _ = try await two.receive(clone.run([rival]))
+        #expect(try await two.receive(clone.run([end])).isFork)
+        #expect(
+            try deliveredKeys(one, after: try latestBookmark(two), of: two)?.contains("here")
+                == true)
+        #expect(try deliveredKeys(two, after: try latestBookmark(one), of: one) == nil)
     }
 
     /// A machine that is switched on every morning has a log for each day.
@@ -141,7 +149,7 @@ private let orders = Scope("orders@site/s1")!
         for store in [one, two] { try store.reader.certificates.add(till.certificate) }
         func sales(_ days: ClosedRange<UInt64>) throws -> [CommitsMessage] {
             try days.map { day in
-                let writer = PeerWriter(till, life: day &* 0x9e37_79b9_7f4a_7c15)
+                let writer = PeerWriter(till, generation: day &* 0x9e37_79b9_7f4a_7c15)
                 return writer.message(orders, [try writer.record("o/\(day)")])
             }
         }
@@ -149,30 +157,32 @@ private let orders = Scope("orders@site/s1")!
         #expect(try await one.reconcile(with: two) != nil)
         let years = try sales(1...1000)
         for store in [one, two] { _ = try await store.writer.ingest(years) }
-        let place = try standing(one)
-        #expect(place.checkpoint.map { $0.count < 2000 } == true)
+        let bookmark = try latestBookmark(one)
+        #expect(bookmark.checkpoint.map { $0.count < 2000 } == true)
         _ = try await two.writer.ingest(try sales(1001...1010))
         // An old log can still grow if it is its server's latest.
         try await two.put(orders, "o/last", "sold")
-        let news = try #require(try told(two, to: place, of: one)).filter { $0.hasPrefix("o/") }
-        #expect(news.sorted() == ((1001...1010).map { "o/\($0)" } + ["o/last"]).sorted())
+        let delivered = try #require(try deliveredKeys(two, after: bookmark, of: one)).filter {
+            $0.hasPrefix("o/")
+        }
+        #expect(delivered.sorted() == ((1001...1010).map { "o/\($0)" } + ["o/last"]).sorted())
         // The second server lacks this log, and may never receive it.
         _ = try await one.writer.ingest(try sales(2000...2000))
-        #expect(try told(two, to: try standing(one), of: one) == nil)
+        #expect(try deliveredKeys(two, after: try latestBookmark(one), of: one) == nil)
     }
 
     @Test func `must resync if its backlog exceeds the limit`()
         async throws
     {
         let (_, one, two) = try await stores(.sqlite)
-        let place = try standing(one)
+        let bookmark = try latestBookmark(one)
         for part in 0..<10 {
             let writes = try (0..<1000).map {
                 Write(.put, try RecordKey("k/\(part)/\($0)"), body: [1])
             }
             _ = try await two.writer.write(WriteRequest(scope: prices, writes: writes))
         }
-        #expect(try told(two, to: place, of: one) == nil)
+        #expect(try deliveredKeys(two, after: bookmark, of: one) == nil)
     }
 }
 

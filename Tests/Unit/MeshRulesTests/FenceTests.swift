@@ -40,7 +40,7 @@ import Testing
             try await site.other.writer.write(sale())
         }
         // Not every server fenced the sale, so a retry must succeed once its records arrive.
-        try await site.meet()
+        try await site.sync()
         #expect(try await site.other.writer.write(sale()).map(\.dot) == receipts.map(\.dot))
     }
 
@@ -54,7 +54,7 @@ import Testing
         try site.other.reader.certificates.add(site.one.reader.identity.certificate)
         let part = StreamRequest.tail(isCounter ? stock : cards, site.one.reader.author, after: 0)
         for message in try site.one.reader.streams.next(part).messages {
-            _ = try await site.other.take(message)
+            _ = try await site.other.receive(message)
         }
         await #expect(throws: StoreError.outcomeUnknown(.partlyReplicated)) {
             try await site.other.writer.write(sale())

@@ -14,13 +14,13 @@ import Testing
     func `merges concurrent changes to different fields`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
         try await site.one.put(#"{"name":"Shirt","price":{"eur":10,"usd":12},"old":1}"#)
-        try await site.meet()
+        try await site.sync()
         try await site.one.patch(#"{"price":{"eur":9},"old":null}"#)
         try await site.other.patch(#"{"colour":"red"}"#)
-        try await site.meet()
+        try await site.sync()
         let wanted = #"{"colour":"red","name":"Shirt","price":{"eur":9,"usd":12}}"#
         for store in [site.one, site.other] {
-            #expect(try store.shown(cards) == wanted)
+            #expect(try store.json(cards) == wanted)
             #expect(try store.reader.get(RecordKey("p"), in: cards)?.versions.count == 1)
         }
     }
@@ -30,38 +30,38 @@ import Testing
     {
         let site = try await MergeSite()
         try await site.one.put(#"{"a":1,"b":1}"#)
-        try await site.meet()
+        try await site.sync()
         try await site.one.patch(#"{"a":2}"#)
         try await site.other.patch(#"{"a":3}"#)
-        try await site.meet()
+        try await site.sync()
         let state = try #require(try site.one.reader.get(RecordKey("p"), in: cards))
         #expect(state.versions.count == 2)
         #expect(state.versions[1].record.part == Array("a".utf8))
-        let shown = try #require(try site.one.shown(cards))
+        let shown = try #require(try site.one.json(cards))
         let winner = try #require(["2", "3"].first { shown == "{\"a\":\($0),\"b\":1}" })
         // Writing the winning value resolves the conflict too.
         try await site.other.patch("{\"a\":\(winner)}")
-        try await site.meet()
+        try await site.sync()
         #expect(try site.one.reader.get(RecordKey("p"), in: cards)?.versions.count == 1)
     }
 
     @Test func `keeps a field that was written concurrently with a deletion`() async throws {
         let site = try await MergeSite()
         try await site.one.put(#"{"a":1,"b":2}"#)
-        try await site.meet()
+        try await site.sync()
         _ = try await site.one.change(.delete)
         try await site.other.patch(#"{"c":3}"#)
-        #expect(try site.one.shown(cards) == nil)
-        try await site.meet()
-        #expect(try site.one.shown(cards) == #"{"c":3}"#)
-        #expect(try site.other.shown(cards) == #"{"c":3}"#)
+        #expect(try site.one.json(cards) == nil)
+        try await site.sync()
+        #expect(try site.one.json(cards) == #"{"c":3}"#)
+        #expect(try site.other.json(cards) == #"{"c":3}"#)
         _ = try await site.other.change(.delete)
-        try await site.meet()
-        #expect(try site.one.shown(cards) == nil)
+        try await site.sync()
+        #expect(try site.one.json(cards) == nil)
         // The deleted fields do not return with the next object.
         try await site.one.put(#"{"d":4}"#)
-        try await site.meet()
-        #expect(try site.other.shown(cards) == #"{"d":4}"#)
+        try await site.sync()
+        #expect(try site.other.json(cards) == #"{"d":4}"#)
     }
 
     @Test func `stores an empty object, and removes the fields that a put omits`()
@@ -69,13 +69,13 @@ import Testing
     {
         let site = try await MergeSite()
         try await site.one.put("{}")
-        #expect(try site.one.shown(cards) == "{}")
+        #expect(try site.one.json(cards) == "{}")
         try await site.one.patch(#"{"a":{"x":null,"y":1}}"#)
         try await site.one.put(#"{"b":null}"#)
-        try await site.meet()
-        #expect(try site.other.shown(cards) == #"{"b":null}"#)
+        try await site.sync()
+        #expect(try site.other.json(cards) == #"{"b":null}"#)
         try await site.other.patch(#"{"b":null}"#)
-        #expect(try site.other.shown(cards) == "{}")
+        #expect(try site.other.json(cards) == "{}")
         #expect(try await site.other.change(.patch(Array("{}".utf8)))?.dot == nil)
     }
 
@@ -86,7 +86,7 @@ import Testing
         let site = try await MergeSite()
         await #expect(throws: StoreError.self) { try await site.one.put(text) }
         await #expect(throws: StoreError.self) { try await site.one.patch(text) }
-        #expect(try site.one.shown(cards) == nil)
+        #expect(try site.one.json(cards) == nil)
     }
 
     @Test func `has a limit of fields, removed ones included`() async throws {
@@ -104,7 +104,7 @@ import Testing
         // Removing or changing fields is still allowed.
         try await site.one.patch(#"{"f1":null,"f2":2,"unknown":null}"#)
         try await site.one.put(#"{"f3":3}"#)
-        #expect(try site.one.shown(cards) == #"{"f3":3}"#)
+        #expect(try site.one.json(cards) == #"{"f3":3}"#)
     }
 
     @Test func `refuses a patch whose result would exceed the record size limit`() async throws {
@@ -118,21 +118,21 @@ import Testing
         await #expect(throws: StoreError.self) { try await site.one.patch("{\"b\":\"\(long)\"}") }
         let lines = String(repeating: "\\n", count: 30_000)
         try await site.one.put("{\"a\":{\"\(lines)\":1}}")
-        try await site.meet()
-        #expect(try site.other.shown(cards) == site.one.shown(cards))
+        try await site.sync()
+        #expect(try site.other.json(cards) == site.one.json(cards))
     }
 
     @Test func `leaves an empty object when the last field is removed`() async throws {
         let site = try await MergeSite()
         try await site.one.put(#"{"a":1}"#)
-        try await site.meet()
+        try await site.sync()
         _ = try await site.one.change(.delete)
         try await site.other.patch(#"{"c":3}"#)
-        try await site.meet()
+        try await site.sync()
         try await site.one.patch(#"{"c":null}"#)
-        try await site.meet()
-        #expect(try site.one.shown(cards) == "{}")
-        #expect(try site.other.shown(cards) == "{}")
+        try await site.sync()
+        #expect(try site.one.json(cards) == "{}")
+        #expect(try site.other.json(cards) == "{}")
     }
 
     @Test func `writes no record for a patch that changes nothing`() async throws {
@@ -142,12 +142,12 @@ import Testing
             #expect(try await site.one.change(.patch(Array(patch.utf8)))?.dot == nil)
         }
         try await site.other.put(#"{"other":1}"#)
-        try await site.meet()
+        try await site.sync()
         let state = try #require(try site.one.reader.get(RecordKey("p"), in: cards))
         #expect(state.versions.count == 1)
         // Patching a number with an empty object replaces it with an object.
         #expect(try await site.one.change(.patch(Array(#"{"b":{}}"#.utf8)))?.dot != nil)
-        #expect(try site.one.shown(cards)?.contains(#""b":{}"#) == true)
+        #expect(try site.one.json(cards)?.contains(#""b":{}"#) == true)
     }
 
     @Test func `applies the writes of a batch in order`() async throws {
@@ -157,12 +157,12 @@ import Testing
             #"{"a":{"x":1}}"#, #"{"a":{"y":2}}"#, #"{"b":1}"#, #"{"b":null}"#,
         ].map { Write(.patch(Array($0.utf8)), key) }
         _ = try await site.one.writer.write(WriteRequest(scope: cards, writes: writes))
-        #expect(try site.one.shown(cards) == #"{"a":{"x":1,"y":2}}"#)
-        try await site.meet()
-        #expect(try site.other.shown(cards) == #"{"a":{"x":1,"y":2}}"#)
+        #expect(try site.one.json(cards) == #"{"a":{"x":1,"y":2}}"#)
+        try await site.sync()
+        #expect(try site.other.json(cards) == #"{"a":{"x":1,"y":2}}"#)
         let many = (0..<500).map { Write(.patch(Array("{\"n\":\($0)}".utf8)), key) }
         _ = try await site.one.writer.write(WriteRequest(scope: cards, writes: many))
-        try await site.meet()
+        try await site.sync()
     }
 
     @Test func `refuses a peer's field records that would make the object invalid`() async throws {
@@ -177,12 +177,12 @@ import Testing
             try record([], "{}"), try record([0xff], "1"), try record([97], ""),
             try record([97], "1,\"b\":2"), try record([97], deep),
         ] {
-            let outcome = try await site.one.take(site.liar.message(cards, [bad]))
+            let outcome = try await site.one.receive(site.attacker.message(cards, [bad]))
             #expect(outcome.refusal == .wrongMerge && outcome.stored == 0)
         }
-        let good = site.liar.message(
+        let good = site.attacker.message(
             cards, [try record([], ""), try record([97], "[1]"), try record([98], "", .delete)])
-        #expect(try await site.one.take(good).stored == 3)
-        #expect(try site.one.shown(cards) == #"{"a":[1]}"#)
+        #expect(try await site.one.receive(good).stored == 3)
+        #expect(try site.one.json(cards) == #"{"a":[1]}"#)
     }
 }

@@ -20,7 +20,7 @@ private func sell(_ count: Int64 = 1, at store: Store, _ name: String) async thr
 
 private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Store) async {
     await withCheckedContinuation { continuation in
-        giver.writer.transfer(RightsWish(shortage.lacking, for: receiver.reader.author.node)) {
+        giver.writer.transfer(RightsRequest(shortage.lacking, for: receiver.reader.author.node)) {
             continuation.resume()
         }
     }
@@ -34,22 +34,22 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
     ) async throws {
         let site = try await MergeSite(kind)
         _ = try await site.one.add("a", 3, "in")
-        try await site.meet()
+        try await site.sync()
         // The other server sees a value of three, but has no rights.
         let shortage = try #require(try await sell(at: site.other, "early"))
         #expect(shortage.value == 3 && shortage.lacking.amount == 1)
         #expect(shortage.holders.map(\.amount) == [3])
         #expect("\(shortage)".contains("'a' has 3 left; this server holds the rights to 0 and"))
         await give(shortage, from: site.one, to: site.other)
-        try await site.meet()
+        try await site.sync()
         // It has received half of the three rights, rounded down.
         #expect(try await sell(at: site.other, "first") == nil)
         #expect(try await sell(at: site.other, "second") != nil)
         for sale in ["third", "fourth"] { #expect(try await sell(at: site.one, sale) == nil) }
         #expect(try await sell(at: site.one, "fifth") != nil)
-        try await site.meet()
+        try await site.sync()
         for store in [site.one, site.other] {
-            #expect(try store.shown(stock, "a") == #"{"value":0}"#)
+            #expect(try store.json(stock, "a") == #"{"value":0}"#)
             let end = try #require(try await sell(at: store, "end"))
             #expect(end.holders.isEmpty && "\(end)" == "'a' has 0 left")
         }
@@ -58,10 +58,10 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
     @Test func `transfers the requested rights, up to what the giver holds`() async throws {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 10, "in")
-        try await site.meet()
+        try await site.sync()
         let seven = try #require(try await sell(7, at: site.other, "seven"))
         await give(seven, from: site.one, to: site.other)
-        try await site.meet()
+        try await site.sync()
         #expect(try await sell(7, at: site.other, "seven") == nil)
         let nine = try #require(try await sell(9, at: site.other, "nine"))
         #expect(nine.lacking.amount == 9 && nine.value == 3)
@@ -76,7 +76,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         let site = try await MergeSite()
         _ = try await site.one.add("a", 10, "in")
         _ = try await site.other.add("a", -6, "stolen")
-        try await site.meet()
+        try await site.sync()
         let five = try #require(try await sell(5, at: site.one, "five"))
         // The counter itself is too low, so no peer is asked for rights.
         #expect(five.value == 4 && five.holders.isEmpty)
@@ -100,7 +100,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         request.idempotency = ("three", .zero)
         let three = request
         await #expect(throws: StoreError.self) { _ = try await site.one.writer.write(three) }
-        #expect(try site.one.shown(stock, "a") == #"{"value":2}"#)
+        #expect(try site.one.json(stock, "a") == #"{"value":2}"#)
         request = WriteRequest(scope: stock, writes: [write, write])
         request.idempotency = ("two", .zero)
         #expect(try await site.one.writer.write(request).last?.value == 0)

@@ -11,7 +11,7 @@ import MeshTrust
 import Testing
 
 private let prices = Scope("prices@site/s1")!
-private let all: [String: NamespacePolicy] = ["prices": .prices]
+private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 @Suite struct `A forked log` {
     private let mesh: TestMesh
@@ -19,7 +19,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
+        centre = try await mesh.centre(namespaces)
     }
 
     private func store(_ name: String) async throws -> Store {
@@ -48,20 +48,21 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
     func `converges on servers that receive its branches in different orders`(run: Int) async throws
     {
-        let liar = PeerWriter(mesh.identity("liar"), life: UInt64(run) + 1)
+        let attacker = PeerWriter(mesh.identity("liar"), generation: UInt64(run) + 1)
         let histories = [
-            try history(liar, "one", [2, 3, 1, 4]), try history(liar, "other", [1, 4, 2, 3]),
-            try history(liar, "third", [5, 5]),
+            try history(attacker, "one", [2, 3, 1, 4]),
+            try history(attacker, "other", [1, 4, 2, 3]),
+            try history(attacker, "third", [5, 5]),
         ]
         var generator = SeededGenerator(seed: UInt64(run))
         let stores = [try await store("a"), try await store("b"), try await store("c")]
-        for (place, store) in stores.enumerated() {
-            try store.reader.certificates.add(liar.identity.certificate)
+        for (index, store) in stores.enumerated() {
+            try store.reader.certificates.add(attacker.identity.certificate)
             // Each server gets a different branch first, and then random commits in random order.
-            #expect(try await store.take(liar.run(histories[place])).hasAdvanced)
+            #expect(try await store.receive(attacker.run(histories[index])).hasAdvanced)
             let others = histories.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
                 .map { ($0, generator.next()) }.sorted { $0.1 < $1.1 }
-            for (commit, _) in others { _ = try await store.take(liar.fill([commit])) }
+            for (commit, _) in others { _ = try await store.receive(attacker.fill([commit])) }
         }
         for _ in 0..<4 {
             _ = try await stores[0].reconcile(with: stores[1])
@@ -76,40 +77,40 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     /// The long commit overlaps three short ones, and loses only to the second. That one has no
     /// live records, so no digest reveals it.
     @Test func `converges when all records of the winning commit are superseded`() async throws {
-        let liar = PeerWriter(mesh.identity("liar"))
-        var (long, short): (Commit, [Commit]) = try twoWays(liar, 0)
-        var draw = 1
+        let attacker = PeerWriter(mesh.identity("liar"))
+        var (long, short): (Commit, [Commit]) = try makeBranches(attacker, 0)
+        var attempt = 1
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         while !(id(short[1]) < id(long) && id(long) < id(short[0]) && id(long) < id(short[2])) {
-            (long, short) = try twoWays(liar, draw)
-            draw += 1
+            (long, short) = try makeBranches(attacker, attempt)
+            attempt += 1
         }
         let stores = [try await store("a"), try await store("b")]
-        for store in stores { try store.reader.certificates.add(liar.identity.certificate) }
-        #expect(try await stores[0].take(liar.run(short)).hasAdvanced)
+        for store in stores { try store.reader.certificates.add(attacker.identity.certificate) }
+        #expect(try await stores[0].receive(attacker.run(short)).hasAdvanced)
         try await stores[0].put(prices, "k/4", "newer")
-        #expect(try await stores[1].take(liar.run([long])).hasAdvanced)
-        for place in 0..<5 { try await stores[1].put(prices, "l/\(place)", "newer") }
+        #expect(try await stores[1].receive(attacker.run([long])).hasAdvanced)
+        for index in 0..<5 { try await stores[1].put(prices, "l/\(index)", "newer") }
         // The first store has seen the fork before, but its response was lost.
         let header = Commit(
             header: long.header, signature: long.signature,
             proof: CommitProof(noneOf: long.header), records: [])
-        #expect(try await stores[0].take(liar.fill([header])).isFork)
+        #expect(try await stores[0].receive(attacker.fill([header])).isFork)
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         for store in stores {
-            #expect(Set(try store.values(prices, "k/1")) == ["short \(draw - 1)"])
+            #expect(Set(try store.values(prices, "k/1")) == ["short \(attempt - 1)"])
         }
     }
 
-    private func twoWays(_ liar: PeerWriter, _ draw: Int) throws -> (Commit, [Commit]) {
-        let long = liar.commit(
-            prices, try (0..<5).map { try liar.record("l/\($0)", "long \(draw)") })
+    private func makeBranches(_ attacker: PeerWriter, _ attempt: Int) throws -> (Commit, [Commit]) {
+        let long = attacker.commit(
+            prices, try (0..<5).map { try attacker.record("l/\($0)", "long \(attempt)") })
         var short: [Commit] = []
         for keys in [["k/1", "k/2", "k/3"], ["k/4"], ["k/4"]] {
             let first = short.last.map { $0.header.last + 1 } ?? 1
-            let records = try keys.map { try liar.record($0, "short \(draw)") }
+            let records = try keys.map { try attacker.record($0, "short \(attempt)") }
             let previous = short.last?.header.id(in: mesh.root.meshID)
-            short.append(liar.commit(prices, records, first: first, previous: previous))
+            short.append(attacker.commit(prices, records, first: first, previous: previous))
         }
         return (long, short)
     }
@@ -123,18 +124,18 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         let old = try #require(try await store.put(prices, "tea", "old").dot)
         let loser = till.commit(
             prices, [try till.record("tea", seen: [old]), try till.record("new")])
-        var (winner, draw) = (loser, 0)
+        var (winner, attempt) = (loser, 0)
         while winner.header.id(in: mesh.root.meshID) >= loser.header.id(in: mesh.root.meshID) {
-            draw += 1
-            winner = till.commit(prices, [try till.record("other", "\(draw)")])
+            attempt += 1
+            winner = till.commit(prices, [try till.record("other", "\(attempt)")])
         }
-        _ = try await store.take(till.run([loser]))
+        _ = try await store.receive(till.run([loser]))
         let position = store.reader.lastPosition
-        _ = try await store.take(till.fill([winner]))
+        _ = try await store.receive(till.fill([winner]))
         #expect(try store.values(prices, "tea") == ["old"] && store.values(prices, "new") == [])
-        let told = try store.reader.changes(after: position, limit: 10).changes.map(
+        let changedKeys = try store.reader.changes(after: position, limit: 10).changes.map(
             \.key.description)
-        #expect(Set(told) == ["tea", "new", "other"])
+        #expect(Set(changedKeys) == ["tea", "new", "other"])
     }
 
     /// A machine was cloned with its memory, and both copies wrote for a day before they synced.
@@ -147,17 +148,17 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         var keys: Set<String> = []
         for name in ["one", "other"] {
             var (commits, previous): ([Commit], Digest?) = ([], nil)
-            for place in 1...UInt64(count) {
-                let record = try till.record("\(name)/\(place)")
-                keys.insert("\(name)/\(place)")
+            for index in 1...UInt64(count) {
+                let record = try till.record("\(name)/\(index)")
+                keys.insert("\(name)/\(index)")
                 commits.append(
-                    till.commit(prices, [record], first: place, previous: previous))
+                    till.commit(prices, [record], first: index, previous: previous))
                 previous = commits.last?.header.id(in: mesh.root.meshID)
             }
-            for commit in commits { _ = try await store.take(till.fill([commit])) }
+            for commit in commits { _ = try await store.receive(till.fill([commit])) }
             for start in stride(from: 0, to: count, by: 300) {
                 let part = Array(commits[start..<start + 300])
-                _ = try await store.take(till.run(part, after: UInt64(start)))
+                _ = try await store.receive(till.run(part, after: UInt64(start)))
             }
         }
         var held = Set(

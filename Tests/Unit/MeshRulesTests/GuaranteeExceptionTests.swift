@@ -41,7 +41,7 @@ private let orders = Scope("orders@site/s1")!
         _ = try await other.writer.write(overwrite)
         for _ in 0..<2 { #expect(try await one.reconcile(with: other) != nil) }
         let revocation = Revocation(
-            of: other.reader.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: other.reader.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             one.writer.revocations.add(revocation) { continuation.resume(with: $0) }
@@ -58,7 +58,7 @@ private let orders = Scope("orders@site/s1")!
         for message in try one.reader.streams.next(.tail(prices, one.reader.author, after: 0))
             .messages
         {
-            _ = try await other.take(message)
+            _ = try await other.receive(message)
         }
         #expect(try [prices, orders].map { try other.values($0, "tea") } == [["1"], []])
         #expect(try await one.reconcile(with: other) != nil)
@@ -68,18 +68,18 @@ private let orders = Scope("orders@site/s1")!
     @Test(arguments: [false, true])
     func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
         let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
-        let (first, second) = (PeerWriter(till, life: 1), PeerWriter(till, life: 2))
+        let (first, second) = (PeerWriter(till, generation: 1), PeerWriter(till, generation: 2))
         for identity in [till, peer.identity] {
             try one.reader.certificates.add(identity.certificate)
         }
-        _ = try await one.take(first.message(prices, [first.record("tea", "old")]))
+        _ = try await one.receive(first.message(prices, [first.record("tea", "old")]))
         // The commit waits for a record that never arrives, so only its header is kept.
         let unknown: [Dot] = isLost ? [PeerWriter(mesh.identity("gone")).dot(1)] : []
-        _ = try await one.take(
+        _ = try await one.receive(
             second.message(
                 prices, [second.record("tea", "lost", seen: unknown)],
-                inherits: [Inheritance(life: Life(1), through: 1)]))
-        _ = try await one.take(
+                inherits: [Inheritance(generation: WriterGeneration(1), through: 1)]))
+        _ = try await one.receive(
             peer.message(prices, [peer.record("tea", "new", seen: [second.dot(1)])]))
         #expect(try one.values(prices, "tea").sorted() == (isLost ? ["new", "old"] : ["new"]))
     }
@@ -93,7 +93,7 @@ private let orders = Scope("orders@site/s1")!
         let site = try await MergeSite()
         var seller: Store = site.other
         _ = try await site.one.add("a", 1, "in")
-        if cause != .retriedAddition { try await site.meet() }
+        if cause != .retriedAddition { try await site.sync() }
         switch cause {
         case .noFloor: break
         case .retriedAddition: _ = try await seller.add("a", 1, "in")
@@ -113,7 +113,7 @@ private let orders = Scope("orders@site/s1")!
         _ = try await site.one.add("a", -1, "first", hasFloor: true)
         _ = try await seller.add("a", -1, "second", hasFloor: cause != .noFloor)
         if cause == .outdatedDisk { #expect(try await seller.reconcile(with: site.other) != nil) }
-        try await site.meet()
-        #expect(try site.other.shown(stock, "a") == #"{"value":-1}"#)
+        try await site.sync()
+        #expect(try site.other.json(stock, "a") == #"{"value":-1}"#)
     }
 }

@@ -16,7 +16,7 @@ private let prices = Scope("prices@site/s1")!
 extension Store {
     /// The number of logs that anti-entropy compares, not counting lineage summaries.
     fileprivate func comparedLogs() throws -> Int {
-        try reader.consult { try $0.logs(of: prices) }.count { !$0.author.life.isSeal }
+        try reader.readDigests { try $0.logs(of: prices) }.count { !$0.author.generation.isSummary }
     }
 }
 
@@ -39,7 +39,8 @@ extension Store {
         let till = try Store(
             records: SQLiteRecords(path: path, trust: trust),
             notes: SQLiteNotes(path: path + "-notes"),
-            identity: identity, lock: nil, wallMilliseconds: { 1_700_000_000_000 }, lineageLives: 4)
+            identity: identity, lock: nil, wallMilliseconds: { 1_700_000_000_000 },
+            lineageLengthMax: 4)
         defer { till.close() }
         #expect(try await till.reconcile(with: centre) != nil)
         try await work(till)
@@ -56,22 +57,25 @@ extension Store {
         return store
     }
 
-    private func revoke(_ node: NodeID, cuts: [Revocation.Cut]) async throws {
+    private func revoke(_ node: NodeID, cuts: [Revocation.Cutoff]) async throws {
         let revocation = Revocation(
-            of: node, created: 1, reason: "", cuts: cuts, key: mesh.revoke, mesh: mesh.root.meshID)
+            of: node, created: 1, reason: "", cutoffs: cuts, key: mesh.revoke,
+            mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             centre.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
-    private var sealer: PeerWriter { PeerWriter(identity, life: Life(sealing: 1).value) }
+    private var summaryWriter: PeerWriter {
+        PeerWriter(identity, generation: WriterGeneration(summary: 1).value)
+    }
 
     /// A summary of one generation. All have the same author, so any two of them are a fork.
-    private func seal(_ life: Life) -> Commit {
+    private func summary(_ generation: WriterGeneration) -> Commit {
         let header = CommitHeader(
-            scope: prices, author: sealer.author, first: 1, count: 1, previous: .zero,
-            root: .zero, policy: sealer.policy(of: "prices"),
-            inherits: [Inheritance(life: life, through: 1)])
+            scope: prices, author: summaryWriter.author, first: 1, count: 1, previous: .zero,
+            root: .zero, policy: summaryWriter.policy(of: "prices"),
+            inherits: [Inheritance(generation: generation, through: 1)])
         let signature = identity.nodeKey.sign(
             header.encoded, for: .commit, in: mesh.root.meshID)
         return Commit(
@@ -81,7 +85,7 @@ extension Store {
 
     @Test func `has the same record counts in the cache as on disk`() async throws {
         func check(_ store: Store) throws {
-            store.writer.settle()
+            store.writer.waitUntilIdle()
             let stored: [Scope: UInt64] = try store.reader.read { try $0.knownCounts() }
             #expect(try store.reader.knownCounts() == stored)
         }
@@ -99,11 +103,11 @@ extension Store {
 
     @Test func `keeps its record counts cached after an ordinary commit`() async throws {
         try await boot { till in
-            till.writer.settle()
-            centre.writer.settle()
+            till.writer.waitUntilIdle()
+            centre.writer.waitUntilIdle()
             _ = try (till.reader.knownCounts(), centre.reader.knownCounts())
             try await till.put(prices, "tea", "1")
-            _ = try await centre.writer.ingest(till.everything(of: prices))
+            _ = try await centre.writer.ingest(till.allCommits(of: prices))
             for store in [till, centre] {
                 let counts: [Scope: UInt64]? = try CacheOnly.attempt {
                     try store.reader.knownCounts()
@@ -125,13 +129,13 @@ extension Store {
         #expect(try late.values(prices, "soup") == ["first day"])
         // Neither server appears to lag, and a feed consumer can fail over between them.
         #expect(try [centre, late].map { try $0.reader.knownCounts()[prices] } == [16, 16])
-        let place = try centre.reader.bookmarks.make(
+        let bookmark = try centre.reader.bookmarks.make(
             at: centre.reader.lastPosition, of: "app", since: 0
         ) {
             $0 == prices
         }
         #expect(
-            try late.reader.bookmarks.resume(#require(place), of: centre.reader.epoch) {
+            try late.reader.bookmarks.resume(#require(bookmark), of: centre.reader.epoch) {
                 $0 == prices
             } != nil)
     }
@@ -142,9 +146,9 @@ extension Store {
         let other = try await join("other", kind)
         try await pass(days: 3)
         #expect(try await other.reconcile(with: centre) != nil)
-        #expect(other.reader.statistics.counts.logsForgotten == 4)
+        #expect(other.reader.statistics.counts.logsRemoved == 4)
         // The centre still retains superseded records of those logs.
-        #expect(centre.reader.statistics.counts.logsForgotten == 0)
+        #expect(centre.reader.statistics.counts.logsRemoved == 0)
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -155,8 +159,8 @@ extension Store {
             for _ in 0..<300 {
                 _ = try await till.writer.write(WriteRequest(scope: prices, writes: [large]))
             }
-            till.writer.settle()
-            #expect(till.reader.statistics.counts.logsForgotten == 4)
+            till.writer.waitUntilIdle()
+            #expect(till.reader.statistics.counts.logsRemoved == 4)
         }
     }
 
@@ -196,7 +200,7 @@ extension Store {
     @Test func `refetches the only record of a summarised log after corruption`() async throws {
         try await boot { try await $0.put(prices, "soup", "first day") }
         try await pass(days: 7)
-        try mesh.rot(identity, "UPDATE record SET bytes = x'00' WHERE key = 'soup'")
+        try mesh.corrupt(identity, "UPDATE record SET bytes = x'00' WHERE key = 'soup'")
         try await boot { try $0.scrubAll() }
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
     }
@@ -204,41 +208,41 @@ extension Store {
     @Test func `loses a summary that contradicts its first commits when it is revoked`()
         async throws
     {
-        var lives: [Life] = []
+        var generations: [WriterGeneration] = []
         for price in ["1", "2"] {
             try await boot { till in
                 try await till.put(prices, "tea", price)
-                lives.append(till.reader.author.life)
+                generations.append(till.reader.author.generation)
             }
         }
         try await centre.delete(prices, "tea")
         let late = try await join("late")
-        _ = try await late.take(sealer.run([seal(lives[1])]))
-        let standing = try late.writer.revocations.planCutoffs(
+        _ = try await late.receive(summaryWriter.run([summary(generations[1])]))
+        let cutoffs = try late.writer.revocations.planCutoffs(
             of: identity.certificate.node, before: nil)
-        #expect(standing.map(\.cut.life) == [lives[1]])
+        #expect(cutoffs.map(\.cut.generation) == [generations[1]])
     }
 
     @Test func `rewrites the loser of a fork although it no longer has that log`() async throws {
-        var life = Life(0)
+        var generation = WriterGeneration(0)
         try await boot { till in
             try await till.put(prices, "tea", "0")
-            life = till.reader.author.life
+            generation = till.reader.author.generation
         }
-        let twin = PeerWriter(identity, life: life.value)
-        let log = LogName(scope: prices, author: twin.author)
+        let clone = PeerWriter(identity, generation: generation.value)
+        let log = LogName(scope: prices, author: clone.author)
         let winner = try #require(try centre.reader.logs.end(of: log)).commit
         let tries = try (1...200).map {
-            twin.commit(prices, [try twin.record("soup", "acknowledged", stamp: $0)])
+            clone.commit(prices, [try clone.record("soup", "acknowledged", stamp: $0)])
         }
         let loser = try #require(tries.first { $0.header.id(in: mesh.root.meshID) > winner })
         try await pass(days: 8)
-        #expect(try await centre.take(twin.fill([loser])).losingCommits.count == 1)
+        #expect(try await centre.receive(clone.fill([loser])).losingCommits.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
         try await boot { till in
             #expect(try till.reader.logs.end(of: log) == nil)
-            for message in try centre.reader.streams.next(.losers(of: twin.author.node)).messages {
-                _ = try await till.take(message)
+            for message in try centre.reader.streams.next(.losers(of: clone.author.node)).messages {
+                _ = try await till.receive(message)
             }
         }
         #expect(try centre.values(prices, "soup") == ["acknowledged"])
@@ -253,28 +257,31 @@ extension Store {
     }
 
     @Test func `has a write deferred until the lineage that it depends on is known`() async throws {
-        let lives = (1...3).map { PeerWriter(identity, life: $0) }
+        let generations = (1...3).map { PeerWriter(identity, generation: $0) }
         try centre.reader.certificates.add(identity.certificate)
-        _ = try await centre.take(lives[0].message(prices, [lives[0].record("tea", "old")]))
+        _ = try await centre.receive(
+            generations[0].message(prices, [generations[0].record("tea", "old")]))
         // The second generation inherited the first, but the commit that says so does not arrive.
-        _ = try await centre.take(lives[1].message(prices, [lives[1].record("tea")], first: 2))
-        let last = try lives[2].record("tea", "new", seen: [lives[1].dot(2)])
-        #expect(try await centre.take(lives[2].message(prices, [last])).waits != nil)
+        _ = try await centre.receive(
+            generations[1].message(prices, [generations[1].record("tea")], first: 2))
+        let last = try generations[2].record("tea", "new", seen: [generations[1].dot(2)])
+        #expect(try await centre.receive(generations[2].message(prices, [last])).waitsFor != nil)
     }
 
     /// Once a node has a forked summary, contexts may name its dots without proof.
     @Test func `never signs a future dot of its own log that an attacker has named`() async throws {
-        let liar = PeerWriter(mesh.identity("liar"))
+        let attacker = PeerWriter(mesh.identity("liar"))
         try await boot { till in
-            try till.reader.certificates.add(liar.identity.certificate)
-            for life in [Life(1), Life(2)] {
-                let commit = seal(life)
-                _ = try await till.take(
-                    life == Life(1) ? sealer.run([commit]) : sealer.fill([commit]))
+            try till.reader.certificates.add(attacker.identity.certificate)
+            for generation in [WriterGeneration(1), WriterGeneration(2)] {
+                let commit = summary(generation)
+                _ = try await till.receive(
+                    generation == WriterGeneration(1)
+                        ? summaryWriter.run([commit]) : summaryWriter.fill([commit]))
             }
-            let lie = try liar.record(
+            let forged = try attacker.record(
                 "tea", seen: [Dot(author: till.reader.author, sequence: 1000)])
-            #expect(try await till.take(liar.message(prices, [lie])).stored == 1)
+            #expect(try await till.receive(attacker.message(prices, [forged])).stored == 1)
             try await till.put(prices, "tea", "1")
             try await till.put(prices, "soup", "2")
         }
@@ -283,19 +290,20 @@ extension Store {
 
     /// The lower hash wins, so the attacker searches for a second summary that beats the first.
     @Test func `cannot block other logs by signing two contradictory summaries`() async throws {
-        let liar = PeerWriter(identity)
+        let attacker = PeerWriter(identity)
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
-        let first = seal(liar.author.life)
-        let second = try #require((1...).lazy.map { seal(Life($0)) }.first { id($0) < id(first) })
+        let first = summary(attacker.author.generation)
+        let second = try #require(
+            (1...).lazy.map { summary(WriterGeneration($0)) }.first { id($0) < id(first) })
         try centre.reader.certificates.add(identity.certificate)
         let others = [try await join("a"), try await join("b")]
-        _ = try await centre.take(liar.message(prices, [try liar.record("tea")]))
+        _ = try await centre.receive(attacker.message(prices, [try attacker.record("tea")]))
         try await centre.put(prices, "tea", "honest")
-        _ = try await centre.take(sealer.run([first]))
+        _ = try await centre.receive(summaryWriter.run([first]))
         let late = try await join("late")
         // The first server syncs with a holder of the losing summary, the second with the winner's.
         for other in others {
-            _ = try await other.take(sealer.run([second]))
+            _ = try await other.receive(summaryWriter.run([second]))
             #expect(try await other.reconcile(with: late) != nil)
             #expect(try other.values(prices, "tea") == ["honest"])
         }

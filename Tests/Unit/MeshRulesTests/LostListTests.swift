@@ -73,7 +73,7 @@ import Testing
     private func revokeFirst(at servers: Store...) async throws {
         let revocation = Revocation(
             of: first.reader.author.node, created: shop.reader.milliseconds, reason: "stolen",
-            cuts: [],
+            cutoffs: [],
             serials: [], key: mesh.revoke, mesh: mesh.root.meshID)
         for server in servers {
             _ = try await withCheckedThrowingContinuation { done in
@@ -209,11 +209,12 @@ import Testing
 
         // Other generations of the same server fill the list.
         var (full, count) = (PurgeList(), UInt64(0))
-        while case let room = (Record.bodyBytesMax - full.encoded.count) / 11, room > 0 {
-            for _ in 0..<max(1, room / 2) {
+        while case let capacity = (Record.bodyBytesMax - full.encoded.count) / 11, capacity > 0 {
+            for _ in 0..<max(1, capacity / 2) {
                 count += 1
                 full.add(
-                    SequenceSet([1...1]), of: Life(shop.reader.author.life.value ^ (count << 16)))
+                    SequenceSet([1...1]),
+                    of: WriterGeneration(shop.reader.author.generation.value ^ (count << 16)))
             }
         }
         let key = PurgeList.key(of: LogName(scope: carts, author: shop.reader.author), holding: 1)
@@ -231,10 +232,10 @@ import Testing
         var query = Query("carts", at: .all)
         query.wantsTotal = true
         _ = try await shop.put(carts, "k", "x")
-        #expect(try index.answer(query, patience: .seconds(600)).total == 1)
+        #expect(try index.execute(query, timeout: .seconds(600)).total == 1)
         try await collect()
         try await settle(after: 31 * day, first, shop)
-        #expect(try index.answer(query, patience: .seconds(600)).total == 0)
+        #expect(try index.execute(query, timeout: .seconds(600)).total == 0)
     }
 
     @Test func `bring no expired entry back when the retention period is extended`() async throws {

@@ -11,7 +11,7 @@ import Testing
 
 let stock = Scope("stock@site/s1")!
 let cards = Scope("cards@site/s1")!
-private let all: [String: NamespacePolicy] = [
+private let namespaces: [String: NamespacePolicy] = [
     "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
     "cards": NamespacePolicy(audience: .site, writers: .site, merge: .fields),
 ]
@@ -43,7 +43,7 @@ extension Store {
         _ = try await change(.patch(Array(text.utf8)))
     }
 
-    func shown(_ scope: Scope, _ key: String = "p") throws -> String? {
+    func json(_ scope: Scope, _ key: String = "p") throws -> String? {
         try reader.get(RecordKey(key), in: scope)?.value.map {
             String(decoding: $0.record.body, as: UTF8.self)
         }
@@ -55,23 +55,23 @@ struct MergeSite {
     let mesh: TestMesh
     let one: Store
     let other: Store
-    let liar: PeerWriter
+    let attacker: PeerWriter
 
     init(_ kind: StoreKind = .sqlite) async throws {
         mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         one = try kind.open(mesh, mesh.identity("one"))
         other = try kind.open(mesh, mesh.identity("other"))
-        var liar = PeerWriter(mesh.identity("liar"))
-        liar.policies = all
-        self.liar = liar
+        var attacker = PeerWriter(mesh.identity("liar"))
+        attacker.policies = namespaces
+        self.attacker = attacker
         for store in [one, other] {
             #expect(try await store.reconcile(with: centre) != nil)
-            try store.reader.certificates.add(liar.identity.certificate)
+            try store.reader.certificates.add(attacker.identity.certificate)
         }
     }
 
-    func meet() async throws {
+    func sync() async throws {
         #expect(try await one.reconcile(with: other) != nil)
         for scope in [stock, cards] { #expect(try one.root(of: scope) == other.root(of: scope)) }
     }
@@ -82,8 +82,10 @@ struct MergeSite {
             contentType: "", body: cell)
     }
 
-    func cell(_ total: Int64, _ recent: [Increment] = [], life: Life? = nil) -> [UInt8] {
-        var entry = CounterCell.Entry(life: life ?? liar.author.life)
+    func cell(_ total: Int64, _ recent: [Increment] = [], generation: WriterGeneration? = nil)
+        -> [UInt8]
+    {
+        var entry = CounterCell.Entry(generation: generation ?? attacker.author.generation)
         (entry.count, entry.total, entry.recent) = (UInt64(max(1, recent.count)), total, recent)
         return CounterCell([entry]).encoded
     }

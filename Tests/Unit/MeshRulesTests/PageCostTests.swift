@@ -55,11 +55,11 @@ import Testing
                 return (String(parts[0]), String(parts[1]))
             }
             try QueryParameters.apply(parameters, to: &query, definition)
-            _ = try index.answer(query, patience: .seconds(600))
-            index.follower.settle()
+            _ = try index.execute(query, timeout: .seconds(600))
+            index.follower.drain()
             var steps: [Int] = []
             while true {
-                let answer: QueryAnswer = try index.answer(query)
+                let answer: ResultPage = try index.execute(query)
                 steps.append(answer.steps)
                 guard let next = answer.next else { return [steps[0], steps.reduce(0, max)] }
                 query.page = next

@@ -29,7 +29,7 @@ private struct Consumer {
             subscription.scopes[scope] = progress
         }
         var feed = try PagedFeed(
-            store.reader, subscription, filter: .init(scopes: { !$0.isOfMesh }), pageSize: 2)
+            store.reader, subscription, filter: .init(scopes: { !$0.isBuiltIn }), pageSize: 2)
         var events: [String] = []
         for time in times {
             for _ in 0..<pages {
@@ -96,9 +96,9 @@ private struct Consumer {
         try await one.put(orders, "x", "lost")
         try await two.put(orders, "y", "1")
         #expect(try consumer.read(one) == ["x=lost", "a=lost"])
-        let patience = ScopeFollower.patience
-        #expect(try consumer.read(two, at: [.zero, patience - .seconds(1)]) == ["y=1"])
-        #expect(try consumer.read(two, at: [.zero, patience]) == ["reset", "a=1", "complete"])
+        let timeout = ScopeFollower.timeout
+        #expect(try consumer.read(two, at: [.zero, timeout - .seconds(1)]) == ["y=1"])
+        #expect(try consumer.read(two, at: [.zero, timeout]) == ["reset", "a=1", "complete"])
         withExtendedLifetime(mesh) {}
     }
 
@@ -141,16 +141,16 @@ private struct Consumer {
     }
 
     @Test func `keeps the cursor of a consumer that skipped a log with a hole`() {
-        let author = Author(node: TestMesh.bytes(1, 0), life: Life(1))
+        let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
         let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), inherits: [], firstHole: 5)
-        let survey = ScopeSurvey(
-            heads: [(LogName(scope: orders, author: author), head)], sealed: [:],
+        let snapshot = ScopeSnapshot(
+            heads: [(LogName(scope: orders, author: author), head)], summarised: [:],
             revoked: RevokedLogs(), isRepairing: false, writer: author)
         var first = ScopeFollower(orders, ScopeProgress(filter: 0))
-        first.skip(survey)
+        first.skip(snapshot)
         _ = first.settle(head: { _ in head }, commit: { _, _ in nil })
         var second = ScopeFollower(orders, first.progress)
-        second.verify(.end, against: survey) { _, _ in .beginning }
+        second.verify(.end, against: snapshot) { _, _ in .beginning }
         #expect(second.progress.isAttached)
         #expect(second.progress.frontier(of: author) == 4)
     }
@@ -158,17 +158,17 @@ private struct Consumer {
     @Test(arguments: [false, true])
     func `resets a scope if the consumer is ahead of this server's own log`(isWriter: Bool) {
         let (author, other) = (
-            Author(node: TestMesh.bytes(1, 0), life: Life(1)),
-            Author(node: TestMesh.bytes(1, 0), life: Life(2))
+            Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1)),
+            Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(2))
         )
         var progress = ScopeProgress(filter: 0)
         progress.advance(author, to: 5)
         var follower = ScopeFollower(orders, progress)
         let head = LogHead(frontier: 2, id: TestMesh.bytes(2, 0), inherits: [])
-        let survey = ScopeSurvey(
-            heads: [(LogName(scope: orders, author: author), head)], sealed: [:],
+        let snapshot = ScopeSnapshot(
+            heads: [(LogName(scope: orders, author: author), head)], summarised: [:],
             revoked: RevokedLogs(), isRepairing: false, writer: isWriter ? author : other)
-        let items = follower.plan(survey, at: .zero) { _, _ in nil }
+        let items = follower.plan(snapshot, at: .zero) { _, _ in nil }
         #expect(items.map { "\($0.kind)" } == (isWriter ? ["reset"] : []))
         #expect(follower.scanPosition == (isWriter ? Dot(author: author, sequence: 0) : nil))
     }
@@ -178,9 +178,9 @@ private struct Consumer {
         var consumer = Consumer()
         for key in ["a", "b", "c"] { try await two.put(orders, key, "1") }
         #expect(try await one.reconcile(with: two) != nil)
-        try mesh.rot(mesh.identity("a"), "UPDATE record SET bytes = x'00' WHERE key = 'b'")
+        try mesh.corrupt(mesh.identity("a"), "UPDATE record SET bytes = x'00' WHERE key = 'b'")
         #expect(throws: PagedFeed.Interruption.corruptRow) { try consumer.read(one) }
-        one.writer.settle()
+        one.writer.waitUntilIdle()
         #expect(try consumer.read(one) == ["a=1", "c=1"])
         #expect(try await one.reconcile(with: two) != nil)
         #expect(try consumer.read(one).contains("b=1"))

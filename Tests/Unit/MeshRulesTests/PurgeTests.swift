@@ -126,7 +126,7 @@ private struct Fleet {
             #expect(try fleet.centre.text(orders, "1") == value)
         }
         func notice() throws -> FeedPosition? {
-            try fleet.centre.reader.read { try $0.lastNotice(through: .end, limit: 1) }
+            try fleet.centre.reader.read { try $0.lastRemoval(through: .end, limit: 1) }
         }
         #expect(try notice() != nil)
         fleet.pass(days: 31)
@@ -157,7 +157,7 @@ private struct Fleet {
         try fleet.purge(fleet.shop)
         let revocation = Revocation(
             of: fleet.centre.reader.author.node, created: fleet.clocks[0].now, reason: "stolen",
-            cuts: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
+            cutoffs: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
         await withCheckedContinuation { done in
             fleet.shop.writer.revocations.add(revocation) { _ in done.resume() }
         }
@@ -197,7 +197,7 @@ private struct Fleet {
         let mesh = fleet.mesh.root.meshID
         let erasure = try Erasure(
             of: [Erasure.Target(key: RecordKey("ann"), in: carts, mesh: mesh)], in: carts,
-            before: fleet.clocks[0].now, places: Context([future.dot!]), key: fleet.mesh.enrol,
+            before: fleet.clocks[0].now, cutoffs: Context([future.dot!]), key: fleet.mesh.enrol,
             mesh: mesh)
         _ = try await fleet.centre.writer.write(
             WriteRequest(
@@ -220,13 +220,19 @@ private struct Fleet {
     @Test func listsSplitAtTheirSpanAndRefuseToOverflow() throws {
         let node = NodeID(TestMesh.bytes(1, 2) as Bytes32)
         let lists = ScopeLists(of: carts, [])
-        let long = [Author(node: node, life: Life(1)): SequenceSet([2...(PurgeList.span + 5)])]
+        let long = [
+            Author(node: node, generation: WriterGeneration(1)): SequenceSet([
+                2...(PurgeList.span + 5)
+            ])
+        ]
         let bodies = try lists.requests(adding: long, knownCount: 7).flatMap(\.first.writes)
         #expect(
-            try bodies.map { try PurgeList(decoding: $0.body).logs[Life(1)]?.ranges }
+            try bodies.map { try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges }
                 == [[2...PurgeList.span], [(PurgeList.span + 1)...(PurgeList.span + 5)]])
         let scattered = SequenceSet(stride(from: 1, to: PurgeList.span, by: 2).map { $0...$0 })
-        let many = (1...5).map { (Author(node: node, life: Life(16 * $0)), scattered) }
+        let many = (1...5).map {
+            (Author(node: node, generation: WriterGeneration(16 * $0)), scattered)
+        }
         #expect(throws: ScopeLists.Overflow.self) {
             try lists.requests(adding: Dictionary(uniqueKeysWithValues: many), knownCount: 0)
         }
@@ -236,7 +242,7 @@ private struct Fleet {
     @Test func aListHasOneEncoding() throws {
         let bytes = Hex.decode("01ac020107000000000000000200020502")!
         var list = PurgeList()
-        list.add(SequenceSet([10...12, 1...2, 3...3]), of: Life(7))
+        list.add(SequenceSet([10...12, 1...2, 3...3]), of: WriterGeneration(7))
         list.knownCount = 300
         #expect(list.encoded == bytes)
         #expect(try PurgeList(decoding: bytes) == list)

@@ -13,13 +13,15 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
-private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
+private let namespaces: [String: NamespacePolicy] = [
+    "menu": .menu, "orders": .orders, "prices": .prices,
+]
 
 /// The conformance tests that every storage backend must pass.
 @Suite(.serialized) struct `Every record store` {
-    private func scene(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
+    private func makeStores(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         let store = try kind.open(mesh, mesh.identity("s"))
         #expect(try await store.reconcile(with: centre) != nil)
         return (mesh, centre, store)
@@ -27,7 +29,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test(arguments: StoreKind.allCases)
     func `reads back puts, overwrites and deletions`(kind: StoreKind) async throws {
-        let (_, _, store) = try await scene(kind)
+        let (_, _, store) = try await makeStores(kind)
         let first = try await store.put(prices, "a", "1")
         #expect(first.isNew)
         let second = try await store.put(prices, "a", "2")
@@ -44,19 +46,19 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test(arguments: StoreKind.allCases)
     func `stores a peer's commit once, and replicates it onwards`(kind: StoreKind) async throws {
-        let (mesh, centre, store) = try await scene(kind)
+        let (mesh, centre, store) = try await makeStores(kind)
         let writer = PeerWriter(mesh.identity("w"))
         try store.reader.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a"), try writer.record("b")])
-        #expect(try await store.take(message).stored == 2)
-        #expect(try await store.take(message).isDuplicate)
+        #expect(try await store.receive(message).stored == 2)
+        #expect(try await store.receive(message).isDuplicate)
         #expect(try await centre.reconcile(with: store) != nil)
         #expect(try centre.root(of: prices) == store.root(of: prices))
     }
 
     @Test(arguments: StoreKind.allCases)
     func `pages large values of the feed by bytes and skips none`(kind: StoreKind) async throws {
-        let (_, _, store) = try await scene(kind)
+        let (_, _, store) = try await makeStores(kind)
         let begin = store.reader.lastPosition
         let keys: [String] = (0..<20).map { "k\($0)" }
         for key in keys { try await store.put(prices, key, String(repeating: "v", count: 1 << 16)) }
@@ -70,16 +72,16 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     func `reports changes and revoked records in the feed, in order`(kind: StoreKind)
         async throws
     {
-        let (mesh, _, store) = try await scene(kind)
+        let (mesh, _, store) = try await makeStores(kind)
         let begin = store.reader.lastPosition
         try await store.put(prices, "a", "1")
         let writer = PeerWriter(mesh.identity("w"))
         try store.reader.certificates.add(writer.identity.certificate)
-        _ = try await store.take(writer.message(prices, [try writer.record("x", "thief's")]))
+        _ = try await store.receive(writer.message(prices, [try writer.record("x", "thief's")]))
         let (changes, reached) = try store.reader.changes(after: begin, limit: 10)
         #expect(changes.map(\.key.description) == ["a", "x"])
         let document = Revocation(
-            of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: writer.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             store.writer.revocations.add(document) { continuation.resume(with: $0) }
@@ -121,10 +123,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let records = try kind.records(mesh, identity)
         let standby = try kind.open(mesh, identity, on: records)
         let writer = try kind.open(mesh, identity, on: records)
-        #expect(try await writer.reconcile(with: mesh.centre(all)) != nil)
-        let heard = Mutex<[FeedPosition]>([])
+        #expect(try await writer.reconcile(with: mesh.centre(namespaces)) != nil)
+        let notified = Mutex<[FeedPosition]>([])
         var observers = StoreObservers()
-        observers.changed = { news in heard.withLock { $0.append(news.through) } }
+        observers.changed = { update in notified.withLock { $0.append(update.through) } }
         standby.observe(observers)
         var committed: [FeedPosition] = []
         for price in ["1", "2"] {
@@ -132,7 +134,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             committed.append(writer.reader.lastPosition)
             #expect(try standby.values(prices, "tea") == [price])
         }
-        #expect(heard.withLock { $0 } == committed)
+        #expect(notified.withLock { $0 } == committed)
         #expect(
             try standby.reader.resume(standby.reader.lastPosition, of: standby.reader.epoch)
                 == committed.last)
@@ -140,7 +142,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test(arguments: StoreKind.allCases)
     func `assigns feed positions that ascend and follow the clock`(kind: StoreKind) async throws {
-        let (_, _, store) = try await scene(kind)
+        let (_, _, store) = try await makeStores(kind)
         let (begin, keys) = (
             store.reader.lastPosition, try (0..<100).map { try RecordKey("k\($0)") }
         )
@@ -161,7 +163,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let records = try kind.records(mesh, identity)
         for _ in 0..<30 { _ = try kind.open(mesh, identity, on: records) }
         let store = try kind.open(mesh, identity, on: records)
-        #expect(try await store.reconcile(with: mesh.centre(all)) != nil)
+        #expect(try await store.reconcile(with: mesh.centre(namespaces)) != nil)
         #expect(
             try store.reader.resume(store.reader.lastPosition, of: store.reader.epoch)
                 == store.reader.lastPosition)
@@ -175,7 +177,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         let stores = [
             try kind.open(mesh, mesh.identity("one")),
             try mesh.dictionaryStore(mesh.identity("two")),
@@ -198,11 +200,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let node = thief.reader.identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
+            cutoffs: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
                 .filter {
                     $0.through > 3
                 }
-                .map { .init(scope: $0.scope, life: $0.life, through: $0.through / 2) },
+                .map { .init(scope: $0.scope, generation: $0.generation, through: $0.through / 2) },
             key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             stores[Int(seed % 2)].writer.revocations.add(document) { continuation.resume(with: $0) }
@@ -226,25 +228,25 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test(.enabled(if: runsSlowTests))
     func `stops growing on disk, including its proofs`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(namespaces)
         let writes = try (0..<1000).map { Write(.put, try RecordKey("k\($0)")) }
         var sizes: [Int] = []
         for rounds in [24, 12] {
             for _ in 0..<rounds {
                 _ = try await store.writer.write(
                     WriteRequest(scope: Scope("menu@all")!, writes: writes))
-                store.writer.settle()
+                store.writer.waitUntilIdle()
             }
             sizes.append(try store.reader.diskBytes())
         }
-        #expect(sizes[1] < UndoClass.own.room.bytes)
+        #expect(sizes[1] < UndoClass.own.capacity.bytes)
         #expect(sizes[1] < sizes[0] + sizes[0] / 10)
     }
 
     @Test(.enabled(if: runsSlowTests))
     func `does not rewrite a commit's proof for each overwritten record`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(namespaces)
         let records = DictionaryRecords(root: mesh.root)
         let store = try mesh.dictionaryStore(mesh.identity("s"), records)
         #expect(try await store.reconcile(with: centre) != nil)
@@ -255,7 +257,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             try store.reader.certificates.add(one.identity.certificate)
         }
         let bulk = try (1...1000).map { try importer.record("k\($0)") }
-        #expect(try await store.take(importer.message(prices, bulk)).stored == 1000)
+        #expect(try await store.receive(importer.message(prices, bulk)).stored == 1000)
         let before = records.commitsWritten
         var previous: Digest?
         for number in 1...100 as ClosedRange<UInt64> {
@@ -263,7 +265,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             let message = editor.message(
                 prices, [record], first: number, previous: previous)
             previous = message.commits[0].header.id(in: mesh.root.meshID)
-            #expect(try await store.take(message).stored == 1)
+            #expect(try await store.receive(message).stored == 1)
         }
         // Each new commit writes one row. The row of the imported commit is not rewritten.
         #expect(records.commitsWritten == before + 100)

@@ -29,14 +29,14 @@ private let prices = Scope("prices@site/s1")!
     }
 
     /// Opens the store and writes a price.
-    private func run(_ price: String) async throws -> (store: Store, life: Life) {
-        let machine = try #require(RuntimeFolder(folder))
+    private func run(_ price: String) async throws -> (store: Store, life: WriterGeneration) {
+        let machine = try #require(StartMarkFile(folder))
         let store = try mesh.store(identity, machine: machine)
         if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
         try await store.put(prices, "tea", price)
-        return (store, store.reader.author.life)
+        return (store, store.reader.author.generation)
     }
 
     private func copy(_ from: String, to: String) throws {
@@ -47,29 +47,29 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [(2000, true), (2001, false), (-2001, false)])
-    func `continues the generation unless the clock had jumped`(step: Int, goesOn: Bool)
+    func `continues the generation unless the clock had jumped`(step: Int, continues: Bool)
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (store, life) = try await run("1")
-        store.beat(at: store.reader.milliseconds)
-        store.beat(at: store.reader.milliseconds.advanced(by: step))
+        let (store, generation) = try await run("1")
+        store.heartbeat(at: store.reader.milliseconds)
+        store.heartbeat(at: store.reader.milliseconds.advanced(by: step))
         store.close()
-        #expect(try await (run("2").life == life) == goesOn)
+        #expect(try await (run("2").life == generation) == continues)
     }
 
     @Test func `continues the generation without adding a log`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        var lives: Set<Life> = []
+        var generations: Set<WriterGeneration> = []
         for price in 1...5 {
-            let (store, life) = try await run("\(price)")
-            lives.insert(life)
+            let (store, generation) = try await run("\(price)")
+            generations.insert(generation)
             #expect(try await store.reconcile(with: centre) != nil)
             store.close()
         }
-        #expect(lives.count == 1)
+        #expect(generations.count == 1)
         #expect(try centre.values(prices, "tea") == ["5"])
-        #expect(try centre.reader.consult { try $0.logs(of: prices) }.count == 1)
+        #expect(try centre.reader.readDigests { try $0.logs(of: prices) }.count == 1)
     }
 
     @Test func `begins a new generation after a disk restore or a power loss`() async throws {
@@ -114,23 +114,24 @@ private let prices = Scope("prices@site/s1")!
     @Test func `continues only if the store has reached the mark`() {
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
-        func goesOn(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
+        func continues(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
             let node = identity.certificate.node
             let stored = StoredStart(
-                node: node, life: Life(5), incarnation: Incarnation(1), epoch: epoch,
+                node: node, generation: WriterGeneration(5), incarnation: Incarnation(1),
+                epoch: epoch,
                 position: FeedPosition(column: position), written: written)
             let start = StartDecision(
                 stored, mark: mark, node: node, random: [UInt8](repeating: 3, count: 24), wall: 0)
-            return start.life == Life(5) && start.written == written
+            return start.generation == WriterGeneration(5) && start.written == written
         }
-        #expect(goesOn(epoch, 9, 7))
+        #expect(continues(epoch, 9, 7))
         // The process was killed before it could update the mark.
-        #expect(goesOn(epoch, 10, 8))
-        #expect(!goesOn(epoch, 8, 7))
+        #expect(continues(epoch, 10, 8))
+        #expect(!continues(epoch, 8, 7))
         // Only a part of the disk was restored.
-        #expect(!goesOn(epoch, 9, 6))
-        #expect(!goesOn(epoch.reversed(), 9, 7))
-        #expect(!goesOn([], 9, 7))
+        #expect(!continues(epoch, 9, 6))
+        #expect(!continues(epoch.reversed(), 9, 7))
+        #expect(!continues([], 9, 7))
     }
 
     @Test func `trusts only an intact mark in a private in-memory folder`() throws {
@@ -138,24 +139,24 @@ private let prices = Scope("prices@site/s1")!
         let files = FileManager.default
         let mark = StartMark(
             epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), written: 7)
-        let first = try #require(RuntimeFolder(folder))
+        let first = try #require(StartMarkFile(folder))
         first.write(mark)
         // A second process cannot use the folder at the same time.
-        #expect(RuntimeFolder(folder) == nil)
-        first.leave()
-        #expect(RuntimeFolder(folder)?.read() == mark)
-        #expect(RuntimeFolder("/") == nil)
-        #expect(RuntimeFolder(folder + "/none") == nil)
+        #expect(StartMarkFile(folder) == nil)
+        first.unlock()
+        #expect(StartMarkFile(folder)?.read() == mark)
+        #expect(StartMarkFile("/") == nil)
+        #expect(StartMarkFile(folder + "/none") == nil)
         try files.setAttributes([.posixPermissions: 0o777], ofItemAtPath: folder)
-        #expect(RuntimeFolder(folder) == nil)
+        #expect(StartMarkFile(folder) == nil)
         try files.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder)
         var bytes = try Data(contentsOf: URL(fileURLWithPath: folder + "/start"))
         bytes[8] ^= 1
         try bytes.write(to: URL(fileURLWithPath: folder + "/start"))
-        #expect(RuntimeFolder(folder)?.read() == nil)
+        #expect(StartMarkFile(folder)?.read() == nil)
         try files.removeItem(atPath: folder + "/start")
         try files.createSymbolicLink(
             atPath: folder + "/start", withDestinationPath: mesh.directory + "/elsewhere")
-        #expect(RuntimeFolder(folder) == nil)
+        #expect(StartMarkFile(folder) == nil)
     }
 }

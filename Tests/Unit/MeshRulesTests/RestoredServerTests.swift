@@ -13,7 +13,9 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
-private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, "orders": .orders]
+private let namespaces: [String: NamespacePolicy] = [
+    "prices": .prices, "menu": .menu, "orders": .orders,
+]
 
 /// Acknowledged writes must survive a restore or a copy of a server, and deleted values must stay
 /// deleted. Opening a store with `memory` simulates a snapshot that includes the running process.
@@ -24,7 +26,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
+        centre = try await mesh.centre(namespaces)
         identity = mesh.identity("till")
     }
 
@@ -36,12 +38,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         return store
     }
 
-    private func keep(_ name: String) throws {
+    private func saveDisk(_ name: String) throws {
         try FileManager.default.copyItem(
             atPath: mesh.path(identity), toPath: mesh.path(identity) + name)
     }
 
-    private func putBack(_ name: String) throws {
+    private func restoreDisk(_ name: String) throws {
         for suffix in ["", "-wal", "-shm"] {
             try? FileManager.default.removeItem(atPath: mesh.path(identity) + suffix)
         }
@@ -52,12 +54,12 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
     @Test func `keeps a write that it has lost as a sibling of a new one`() async throws {
         var till = try await open()
         till.close()
-        try keep(".kept")
+        try saveDisk(".kept")
         till = try await open()
         try await till.put(prices, "tea", "old, and known to the centre")
         #expect(try await till.reconcile(with: centre) != nil)
         till.close()
-        try putBack(".kept")
+        try restoreDisk(".kept")
         till = try await open()
         try await till.put(prices, "tea", "new")
         #expect(try await till.reconcile(with: centre) != nil)
@@ -75,7 +77,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         let other = try mesh.store(mesh.identity("other"))
         var till = try await open()
         till.close()
-        try keep(".kept")
+        try saveDisk(".kept")
         till = try await open()
         #expect(try await other.reconcile(with: centre) != nil)
         try await other.put(prices, "secret", "deleted value")
@@ -83,7 +85,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         try await till.delete(prices, "secret")
         #expect(try await till.reconcile(with: centre) != nil)
         till.close()
-        try putBack(".kept")
+        try restoreDisk(".kept")
         till = try await open()
         try await till.put(prices, "secret", "v2")
         #expect(try await till.reconcile(with: centre) != nil)
@@ -98,15 +100,15 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
     @Test func `begins a new writer generation that inherits the previous log`() async throws {
         var till = try await open()
         try await till.put(prices, "a", "1")
-        let first = till.reader.author.life
+        let first = till.reader.author.generation
         till.close()
         till = try await open()
-        #expect(till.reader.author.life != first)
+        #expect(till.reader.author.generation != first)
         try await till.put(prices, "a", "2")
         let log = LogName(scope: prices, author: till.reader.author)
-        let begins = try till.everything(of: prices).first { $0.log == log }?.commits.first
-        #expect(begins?.header.first == 1)
-        #expect(begins?.header.inherits == [Inheritance(life: first, through: 1)])
+        let firstCommit = try till.allCommits(of: prices).first { $0.log == log }?.commits.first
+        #expect(firstCommit?.header.first == 1)
+        #expect(firstCommit?.header.inherits == [Inheritance(generation: first, through: 1)])
         #expect(try till.values(prices, "a") == ["2"])
     }
 
@@ -115,9 +117,9 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         for order in ["1", "2"] {
             try await till.put(orders, order, "sold")
             let log = LogName(scope: orders, author: till.reader.author)
-            let begins = try till.everything(of: orders).first { $0.log == log }?.commits.first
-            #expect(begins?.header.first == 1)
-            #expect(begins?.header.inherits == [])
+            let firstCommit = try till.allCommits(of: orders).first { $0.log == log }?.commits.first
+            #expect(firstCommit?.header.first == 1)
+            #expect(firstCommit?.header.inherits == [])
             till.close()
             till = try await open()
         }
@@ -133,14 +135,14 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         #expect(try await till.reconcile(with: centre) != nil)
         let memory = till.memory
         till.close()
-        try keep(".kept")
+        try saveDisk(".kept")
         // The server acknowledges two writes, and is then restored with its memory.
         till = try await open(memory: memory)
         try await till.put(prices, "stand", "first")
         try await till.put(prices, "a", "first")
         #expect(try await till.reconcile(with: centre) != nil)
         till.close()
-        try putBack(".kept")
+        try restoreDisk(".kept")
         till = try await open(memory: memory)
         try await till.put(prices, "b", "second")
         try await till.put(prices, "stand", "second")
@@ -159,20 +161,20 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         try await till.put(prices, "soup", "before")
         let memory = till.memory
         till.close()
-        try keep(".kept")
+        try saveDisk(".kept")
         till = try await open(memory: memory)
         try await till.put(prices, "tea", "lost history")
         try await till.delete(prices, "soup")
         #expect(try await till.reconcile(with: centre) != nil)
         try await centre.put(prices, "tea", "centre")
         till.close()
-        try putBack(".kept")
+        try restoreDisk(".kept")
         return try await open(memory: memory)
     }
 
     @Test func `loses nothing if a clock jump reveals the memory snapshot`() async throws {
         let till = try await reverted()
-        till.beat(at: till.reader.milliseconds - 60_000)
+        till.heartbeat(at: till.reader.milliseconds - 60_000)
         try await till.put(prices, "tea", "after")
         #expect(try await till.reconcile(with: centre) != nil)
         for store in [till, centre] {
@@ -209,7 +211,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         let till = try await open()
         let epoch = till.reader.epoch
         till.writer.correctClock(by: isSetBack ? 60_000 : -60_000)
-        till.beat(at: 0)
+        till.heartbeat(at: 0)
         try await till.put(prices, "tea", "1")
         #expect((till.reader.epoch != epoch) == isSetBack)
     }

@@ -77,7 +77,7 @@ private struct Shop {
             let shown = state.versions.filter { $0.record.kind == .put }
                 .map { String(decoding: $0.record.body, as: UTF8.self) }
             #expect(shown == values, sourceLocation: location)
-            #expect(state.isContested == (values.count > 1), sourceLocation: location)
+            #expect(state.hasConflict == (values.count > 1), sourceLocation: location)
         }
     }
 }
@@ -218,7 +218,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-194}"#)
         shop.servers[1].reader.accessScopes.finish()
         shop.servers[1].writer.retries.reconcileDeferred()
-        shop.servers[1].writer.settle()
+        shop.servers[1].writer.waitUntilIdle()
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
         try await shop.expect([#"{"value":-193}"#], in: stock)
     }
@@ -293,7 +293,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         // As if server 1 had taken a full window of requests meanwhile.
         let identity = shop.servers[1].reader.identity
         shop.servers[1].close()
-        try shop.mesh.rot(
+        try shop.mesh.corrupt(
             identity, "UPDATE idempotency SET number = number + 250000 WHERE number > 0")
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         try await shop.sync(0, 1)
@@ -308,7 +308,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.sync(0, 1)
         #expect(shop.servers[1].reader.statistics.counts.retriesReconciled == 1)
         let revocation = Revocation(
-            of: shop.servers[0].reader.author.node, created: 1, reason: "", cuts: [],
+            of: shop.servers[0].reader.author.node, created: 1, reason: "", cutoffs: [],
             key: shop.mesh.revoke, mesh: shop.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             shop.servers[1].writer.revocations.add(revocation) { continuation.resume(with: $0) }

@@ -23,8 +23,8 @@ enum StoreKind: String, CaseIterable, Sendable {
     /// Seeds of random histories. Each takes thousands of round trips to a database server.
     static var seeds: Range<UInt64> { postgresURL == nil ? 0..<6 : 0..<2 }
 
-    private var seal: StorageSeal? {
-        [.sealed, .sealedPostgres].contains(self) ? TestMesh.seal : nil
+    private var cipher: StorageCipher? {
+        [.sealed, .sealedPostgres].contains(self) ? TestMesh.encryption : nil
     }
 
     /// An empty database.
@@ -34,13 +34,13 @@ enum StoreKind: String, CaseIterable, Sendable {
         case .sqlite, .sealed:
             try SQLiteRecords(
                 path: mesh.path(identity),
-                trust: TrustDirectory(root: mesh.root, own: identity.certificate), seal: seal)
+                trust: TrustDirectory(root: mesh.root, own: identity.certificate), cipher: cipher)
         case .postgres, .sealedPostgres:
             try PostgresRecords(
                 PostgresSettings(
                     url: Self.postgresURL ?? "", passwordFile: nil,
                     store: .random(in: 1..<Int.max), leaseSeconds: 300),
-                identity: identity, seal: seal)
+                identity: identity, cipher: cipher)
         }
     }
 
@@ -52,7 +52,7 @@ enum StoreKind: String, CaseIterable, Sendable {
         let store = try Store(
             records: records,
             notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
-            seal: seal, wallMilliseconds: { 1_700_000_000_000 })
+            cipher: cipher, wallMilliseconds: { 1_700_000_000_000 })
         // PostgreSQL's overlay is independent of encryption, so one kind tests both features.
         if self == .sealedPostgres, let postgres = records as? PostgresRecords {
             try postgres.resetOverlay(isActive: true)

@@ -4,7 +4,7 @@
 import Testing
 
 @Suite struct `Trimming of superseded records` {
-    private let room = UndoUsage(rows: 800, bytes: 80_000)
+    private let capacity = UndoUsage(rows: 800, bytes: 80_000)
 
     private func share(_ number: Int64) -> UndoShare { UndoShare(number: number) }
 
@@ -16,11 +16,11 @@ import Testing
     }
 
     @Test func `removes nothing while the total fits the capacity`() {
-        #expect(Trim.excess(of: usage([1: 500, 2: 300]), room: room).isEmpty)
+        #expect(Trim.excess(of: usage([1: 500, 2: 300]), capacity: capacity).isEmpty)
     }
 
     @Test func `cuts the largest shares to one level and spares smaller ones`() {
-        let excess = Trim.excess(of: usage([1: 600, 2: 50, 3: 400]), room: room)
+        let excess = Trim.excess(of: usage([1: 600, 2: 50, 3: 400]), capacity: capacity)
         #expect(excess[share(1)]?.rows == 600 - 375)
         #expect(excess[share(3)]?.rows == 400 - 375)
         #expect(excess[share(2)] == nil)
@@ -28,7 +28,7 @@ import Testing
 
     @Test func `divides the capacity by bytes if those exceed it`() {
         let all = usage([1: 10, 2: 10], bytesEach: 9000)
-        let excess = Trim.excess(of: all, room: room)
+        let excess = Trim.excess(of: all, capacity: capacity)
         #expect(excess == [share(1): UndoUsage(bytes: 50_000), share(2): UndoUsage(bytes: 50_000)])
     }
 

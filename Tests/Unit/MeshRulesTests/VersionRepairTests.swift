@@ -11,7 +11,7 @@ import Testing
 @Suite struct `A reassertion whose original is no longer retained` {
     private func dot(_ node: UInt8, _ sequence: UInt64) throws -> Dot {
         let id = try #require(NodeID([UInt8](repeating: node, count: 32)))
-        return Dot(author: Author(node: id, life: Life(1)), sequence: sequence)
+        return Dot(author: Author(node: id, generation: WriterGeneration(1)), sequence: sequence)
     }
 
     private func version(
@@ -27,17 +27,17 @@ import Testing
         let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
         let fingerprint = RequestFingerprint(bits: 7)
         let mark = Reassertion(
-            of: .init(dot: original, origin: HybridTime(30)), generation: 1,
+            of: .init(dot: original, origin: HybridTime(30)), depth: 1,
             overruling: [.init(dot: second, origin: HybridTime(20))])
         let paid = try version(at: try dot(3, 9), stamp: 30, seen: [second, original], mark.field)
         let open = try version(at: first, stamp: 10, seen: [], fingerprint.field)
         let attempts = RequestTrace(
-            fingerprint: fingerprint, origin: HybridTime(10), marks: [first, second])
+            fingerprint: fingerprint, origin: HybridTime(10), anchors: [first, second])
         let repair = VersionRepair(
             versions: [
                 TracedVersion(paid, isLive: true, attempts: nil),
                 TracedVersion(open, isLive: true, attempts: attempts),
-            ], lives: ScopeLives(), node: original.author.node, wall: 0)
+            ], generations: ScopeGenerations(), node: original.author.node, wall: 0)
         #expect(repair.corrections.map(\.supersedes) == [[paid.dot, first]])
     }
 }

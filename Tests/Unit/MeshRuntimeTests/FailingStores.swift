@@ -31,15 +31,17 @@ struct FailingRecords: RecordStore {
     let fault: CallFault
 
     var notifier: CommitNotifier { base.notifier }
-    var readers: Readers { base.readers }
+    var readers: ReaderPool { base.readers }
 
-    func lease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws -> WriterLease {
-        try fault.unlessDue { try base.lease(start) }
+    func acquireLease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws
+        -> WriterLease
+    {
+        try fault.unlessDue { try base.acquireLease(start) }
     }
 
     func perform(
         _ transaction: RecordTransaction, under lease: WriterLease,
-        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+        done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void
     ) {
         if fault.isDue() { return done(.failure(CallFault.error)) }
         base.perform(transaction, under: lease, done: done)
@@ -49,15 +51,15 @@ struct FailingRecords: RecordStore {
         try fault.unlessDue { try base.read(body) }
     }
 
-    func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
-        try fault.unlessDue { try base.consult(body) }
+    func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+        try fault.unlessDue { try base.readDigests(body) }
     }
 
-    func keep(_ certificate: Certificate) throws {
-        try fault.unlessDue { try base.keep(certificate) }
+    func save(_ certificate: Certificate) throws {
+        try fault.unlessDue { try base.save(certificate) }
     }
 
-    func catchUp() throws { try base.catchUp() }
+    func runDeferredWork() throws { try base.runDeferredWork() }
 
     func close() {}
 }
@@ -68,16 +70,16 @@ struct FailingNotes: NoteStore {
     let base: any NoteStore
     let fault: CallFault
 
-    func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
-        try fault.unlessDue { try base.keep(kind, name, value: value) }
+    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        try fault.unlessDue { try base.put(kind, name, value: value) }
     }
 
-    func keep(_ kind: NoteKind, _ notes: [Note]) throws {
-        try fault.unlessDue { try base.keep(kind, notes) }
+    func put(_ kind: NoteKind, _ notes: [Note]) throws {
+        try fault.unlessDue { try base.put(kind, notes) }
     }
 
-    func update(_ kind: NoteKind, removing names: [[UInt8]], keeping notes: [Note]) throws {
-        try fault.unlessDue { try base.update(kind, removing: names, keeping: notes) }
+    func update(_ kind: NoteKind, removing names: [[UInt8]], putting notes: [Note]) throws {
+        try fault.unlessDue { try base.update(kind, removing: names, putting: notes) }
     }
 
     func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [Note] {
@@ -88,8 +90,8 @@ struct FailingNotes: NoteStore {
         try fault.unlessDue { try base.page(kind, from: first, limit: limit) }
     }
 
-    func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
-        try fault.unlessDue { try base.keepFirst(kind, name, value: value) }
+    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+        try fault.unlessDue { try base.putIfAbsent(kind, name, value: value) }
     }
 
     func all(_ kind: NoteKind) throws -> [Note] { try fault.unlessDue { try base.all(kind) } }

@@ -36,7 +36,7 @@ import Testing
         try store.reader.certificates.add(neighbour)
         try store.reader.peers.remember(neighbour.node, at: "10.0.0.2:7374")
         let revocation = Revocation(
-            of: stolen.node, created: 1_700_000_000_000, reason: "stolen", cuts: [],
+            of: stolen.node, created: 1_700_000_000_000, reason: "stolen", cutoffs: [],
             serials: [stolen.ticket.serial], key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             store.writer.revocations.add(revocation) { continuation.resume(with: $0) }

@@ -49,7 +49,7 @@ import Testing
         }
         while let work = scheduler.work.withLock({ $0.popLast() }) {
             work()
-            store.writer.settle()
+            store.writer.waitUntilIdle()
         }
         return scheduler.inputs.withLock { $0 }.compactMap { input -> Result? in
             guard case .ingested(_, let ticket, let outcome) = input else { return nil }

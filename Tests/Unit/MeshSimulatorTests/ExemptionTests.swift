@@ -19,20 +19,20 @@ import Testing
     }
 
     private func accepts(_ values: [Oracle.WriteID]) -> Bool {
-        oracle.judge([cell: values], reads: { _ in true }) == nil
+        oracle.check([cell: values], reads: { _ in true }) == nil
     }
 
     @Test mutating func `omit a write that another disk still holds`() {
         let id = put(on: 0)
         oracle.observe(cell, shows: [id], on: 1)
-        oracle.lose(0)
+        oracle.recordLoss(0)
         #expect(oracle.exemptions.isEmpty && !accepts([]))
     }
 
     @Test(arguments: [Exemption.lostDisk, .corruption])
     mutating func `count a write once when its only copy is lost`(reason: Exemption) {
         let id = put(on: 0)
-        oracle.lose(0, because: reason)
+        oracle.recordLoss(0, because: reason)
         oracle.revoke([0], witness: [cell: [id]])
         #expect(oracle.exemptions == [reason: 1] && accepts([]) && accepts([id]))
     }
@@ -41,7 +41,7 @@ import Testing
         let old = put(on: 0)
         put(on: 1, over: [old])
         #expect(oracle.exemptions.isEmpty && !accepts([old]))
-        oracle.lose(1)
+        oracle.recordLoss(1)
         #expect(oracle.exemptions == [.lostDisk: 1, .uncertainSuccessor: 1] && accepts([old]))
     }
 
@@ -55,14 +55,14 @@ import Testing
 
     @Test mutating func `count both branches of a fork`() {
         put(on: 0)
-        oracle.fork([0], but: [])
+        oracle.recordFork([0], keeping: [])
         put(on: 0)
         #expect(oracle.exemptions == [.fork: 2] && accepts([]))
     }
 
     @Test mutating func `count a retried write that another site replaces`() {
         let old = put(on: 0)
-        oracle.again(old, saw: [], on: 1, site: [0, 1])
+        oracle.recordRetry(old, saw: [], on: 1, site: [0, 1])
         let new = put(on: 2, over: [old])
         #expect(oracle.exemptions == [.retry: 1] && accepts([old, new]))
     }
@@ -70,7 +70,7 @@ import Testing
     @Test mutating func `count only acknowledged writes to a key that a Byzantine server wrote`() {
         put(on: 0)
         _ = oracle.write(cell, .register, isDeletion: false, saw: [], on: 0)
-        oracle.spoil(cell)
+        oracle.markByzantine(cell)
         #expect(oracle.exemptions == [.byzantine: 1] && accepts([]))
     }
 

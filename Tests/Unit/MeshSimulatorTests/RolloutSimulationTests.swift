@@ -43,16 +43,17 @@ import Testing
         #expect(violation { $0.served("a", 4, minute: 10, at: 600) } == "none")
         #expect(violation { $0.served("a", 4, minute: 9, at: 540) }.contains("before its time"))
         #expect(violation { $0.served("b", 4, minute: 10, at: 600) }.contains("before its stage"))
-        #expect(violation { $0.disk("a", servedFiles: 2, stored: [4]) }.contains("lacks"))
+        #expect(violation { $0.checkDisk("a", servedFiles: 2, stored: [4]) }.contains("lacks"))
         #expect(violation { $0.stageOpened(1, of: 4, at: 900) }.contains("hold time"))
         #expect(violation { $0.rolloutHalted(4) }.contains("no server rejected"))
     }
 
     @Test func `finds servers and stages that are stuck`() {
-        #expect(violation { $0.settled("a", minute: 5, stored: [2, 4]) } == "none")
-        #expect(violation { $0.settled("a", minute: 5, stored: [2]) }.contains("in advance"))
-        #expect(violation { $0.settled("a", minute: 20, stored: [2]) }.contains("never activated"))
-        #expect(violation { $0.settledStages(minute: 20) }.contains("neither opened"))
+        #expect(violation { $0.checkSettled("a", minute: 5, stored: [2, 4]) } == "none")
+        #expect(violation { $0.checkSettled("a", minute: 5, stored: [2]) }.contains("in advance"))
+        #expect(
+            violation { $0.checkSettled("a", minute: 20, stored: [2]) }.contains("never activated"))
+        #expect(violation { $0.checkStages(minute: 20) }.contains("neither opened"))
     }
 
     @Test(arguments: [4, 5]) func `allows a revert only after five failed probes`(failures: Int) {

@@ -42,10 +42,10 @@ import Testing
         ("at 5s expect s1-1 intact s1-2", "is not understood"),
     ])
     func `reports a syntax error with its line number`(text: String, reason: String) {
-        let refusal = #expect(throws: Scenario.Malformed.self) {
+        let error = #expect(throws: Scenario.ParseError.self) {
             try Scenario(name: "bad", text: text)
         }
-        #expect("\(refusal.map(\.description) ?? "")".contains(reason))
+        #expect("\(error.map(\.description) ?? "")".contains(reason))
     }
 }
 
@@ -70,10 +70,10 @@ import Testing
 
     @Test func `gives the same trace for one seed, and a different trace for another`() throws {
         let first = try run(Self.text, seed: 7)
-        let again = try run(Self.text, seed: 7)
+        let replay = try run(Self.text, seed: 7)
         let other = try run(Self.text, seed: 8)
         #expect(first.failure == nil && first.acknowledged > 0)
-        #expect(first.trace == again.trace && first.steps == again.steps)
+        #expect(first.trace == replay.trace && first.steps == replay.steps)
         #expect(first.trace != other.trace)
     }
 
@@ -125,39 +125,41 @@ import Testing
     func `keeps few links per server, and delivers each commit about once to each`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 3)
-        #expect(site.run(atMost: .seconds(10)) { site.complete(39) == 40 } != nil)
+        #expect(site.run(atMost: .seconds(10)) { site.countSeeingPeers(39) == 40 } != nil)
         site.run(.seconds(60))
-        #expect(site.degrees.allSatisfy { (4...10).contains($0) }, "\(site.degrees)")
+        #expect(site.linkCounts.allSatisfy { (4...10).contains($0) }, "\(site.linkCounts)")
         // The first commit builds the broadcast tree.
         try site.write(7, sequence: 1)
         site.run(.seconds(2))
-        let carried = site.commitsCarried
+        let deliveries = site.commitDeliveries
         for sequence in 2...6 as ClosedRange<UInt64> {
             try site.write(7, sequence: sequence)
             site.run(.seconds(1))
-            #expect(site.informed(of: 7, sequence: sequence) == 40)
+            #expect(site.replicaCount(of: 7, sequence: sequence) == 40)
         }
-        let each = Double(site.commitsCarried - carried) / 5 / 39
-        #expect((1.0...1.2).contains(each), "\(each)")
+        let perServer = Double(site.commitDeliveries - deliveries) / 5 / 39
+        #expect((1.0...1.2).contains(perServer), "\(perServer)")
     }
 
     @Test(.enabled(if: runsSlowTests))
     func `detects dead servers, stops gossiping about them, and still broadcasts commits`() throws {
         try Sodium.start()
         let site = SiteSimulation(servers: 40, seed: 4)
-        _ = site.run(atMost: .seconds(10)) { site.complete(39) == 40 }
+        _ = site.run(atMost: .seconds(10)) { site.countSeeingPeers(39) == 40 }
         site.run(.seconds(30))
         for victim in 30..<34 { site.kill(victim, silently: victim.isMultiple(of: 2)) }
         for victim in 30..<34 {
-            #expect(site.run(atMost: .seconds(30)) { site.aware(of: victim) == 36 } != nil)
+            #expect(
+                site.run(atMost: .seconds(30)) { site.countDetectingFailure(of: victim) == 36 }
+                    != nil)
         }
-        #expect(site.aways == 4 * 36)
+        #expect(site.unreachableCount == 4 * 36)
         site.run(.seconds(30))
         let before = site.sent.messages
         site.run(.seconds(30))
         #expect(Double(site.sent.messages - before) / 30 / 36 < 4)
         try site.write(0, sequence: 1)
         site.run(.seconds(3))
-        #expect(site.informed(of: 0, sequence: 1) == 36)
+        #expect(site.replicaCount(of: 0, sequence: 1) == 36)
     }
 }

@@ -22,7 +22,7 @@ import Testing
         return ledger.observe(held.union([id]), on: 1)
     }
 
-    @Test(arguments: [StockLedger.Fault.evident, .silent])
+    @Test(arguments: [StockLedger.Fault.detectable, .silent])
     mutating func `allows selling an item twice only after an undetectable disk fault`(
         fault: StockLedger.Fault
     ) {
@@ -37,7 +37,7 @@ import Testing
 
     @Test mutating func `exempts only the sale that was lost`() {
         ledger.observe([1, 2], on: 0)
-        ledger.observe([], on: 1, after: .evident)
+        ledger.observe([], on: 1, after: .detectable)
         #expect(ledger.exemptCount == 1 && ledger.check(1) == nil && ledger.check(2) != nil)
         let resales: [String?] = [add(-1, as: 4, to: [1, 2]), add(-1, as: 5, to: [1, 2, 4])]
         #expect(resales == [nil, "sold 1 that were not there"])
@@ -51,7 +51,7 @@ import Testing
     @Test mutating func `reports a resale while a neighbour has the only copy of the sale`() {
         ledger.observe([1], on: 0)
         ledger.observe([1, 2, 3], on: 2)
-        ledger.observe([1], on: 1, after: .evident)
+        ledger.observe([1], on: 1, after: .detectable)
         let resale: String? = add(-1, as: 4, to: [1])
         #expect(resale != nil && ledger.exemptCount == 0)
     }

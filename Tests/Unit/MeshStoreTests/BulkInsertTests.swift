@@ -14,7 +14,8 @@ import Testing
         let mesh = try TestMesh()
         let (store, menu) = (try await mesh.centre(["menu": .menu]), Scope("menu@all")!)
         try await store.put(menu, "first", "1")
-        try mesh.rot(store.reader.identity, "UPDATE record SET sequence = 17 WHERE key = 'first'")
+        try mesh.corrupt(
+            store.reader.identity, "UPDATE record SET sequence = 17 WHERE key = 'first'")
         let keys = try (10..<50).map { try RecordKey("k\($0)") }
         _ = try await store.writer.write(
             WriteRequest(scope: menu, writes: keys.map { Write(.put, $0) }))

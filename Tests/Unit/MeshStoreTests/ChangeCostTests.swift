@@ -39,7 +39,7 @@ private struct RevocationRows: TrustRows {
 
     private func revoke(_ number: UInt8, at store: Store) async throws {
         let revocation = Revocation(
-            of: TestMesh.bytes(number, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: TestMesh.bytes(number, 1), created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
@@ -47,7 +47,7 @@ private struct RevocationRows: TrustRows {
     }
 
     private func revoked(at store: Store) throws -> [UInt8] {
-        let logs: RevokedLogs = try store.reader.read { try $0.facts(Needs()).revoked }
+        let logs: RevokedLogs = try store.reader.read { try $0.fetch(ReadSet()).revoked }
         return (0..<9).filter { logs.contains(TestMesh.bytes($0, 1) as NodeID) }
     }
 
@@ -61,7 +61,7 @@ private struct RevocationRows: TrustRows {
         let republisher = Republisher(writer: store.writer)
         var totals: [Int] = []
         func finishStep(atSecond second: Int64) {
-            store.writer.settle()
+            store.writer.waitUntilIdle()
             republisher.nextPass(now: Instant(nanoseconds: second * 1_000_000_000))?()
             totals.append(records.keyReadCount)
         }
@@ -95,13 +95,13 @@ private struct RevocationRows: TrustRows {
         store.observe(observers)
         try await add(0..<5, at: store)
         try await add(5..<6, at: store)
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         #expect(sizes.withLock { $0 } == [5, 1])
     }
 
     @Test func `do not grow the revocation cache beyond its byte limit`() {
         let revocation = Revocation(
-            of: TestMesh.bytes(1, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: TestMesh.bytes(1, 1), created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         let hashes: [Digest] = ["a", "a", "b", "c"].map { Blake2b.hash(Array($0.utf8)) }
         var cache = RevocationCache(byteLimit: 2 * revocation.encoded.count)
@@ -115,9 +115,9 @@ private struct RevocationRows: TrustRows {
         let store = try mesh.store(identity)
         defer { store.close() }
         try await revoke(1, at: store)
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         // A store that read the table again would forget the first revocation.
-        try mesh.rot(identity, "DELETE FROM revocation")
+        try mesh.corrupt(identity, "DELETE FROM revocation")
         try await revoke(2, at: store)
         #expect(try revoked(at: store) == [1, 2])
     }
@@ -126,7 +126,7 @@ private struct RevocationRows: TrustRows {
         let trust = TrustDirectory(root: mesh.root, own: mesh.identity("a").certificate)
         let node: NodeID = mesh.identity("b").certificate.node
         let revocation = Revocation(
-            of: node, created: 1, reason: "", cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
+            of: node, created: 1, reason: "", cutoffs: [], key: mesh.revoke, mesh: mesh.root.meshID)
         let current = RevocationRows(rows: [revocation.encoded])
         try trust.prepareForWriting(current)
         trust.forgetRevocations()
@@ -140,9 +140,9 @@ private struct RevocationRows: TrustRows {
         let store = try mesh.store(identity)
         defer { store.close() }
         try await revoke(1, at: store)
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         #expect(try store.reader.allRevocations().count == 1)
-        try mesh.rot(identity, "UPDATE revocation SET bytes = zeroblob(length(bytes))")
+        try mesh.corrupt(identity, "UPDATE revocation SET bytes = zeroblob(length(bytes))")
         #expect(try store.reader.allRevocations().isEmpty)
     }
 }

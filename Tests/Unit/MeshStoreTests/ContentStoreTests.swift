@@ -13,7 +13,7 @@ import Testing
 @Suite struct `The content store on disk` {
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"
 
-    private func noise(_ count: Int, _ seed: UInt64) -> [UInt8] {
+    private func randomBytes(_ count: Int, _ seed: UInt64) -> [UInt8] {
         var random = SeededGenerator(seed: seed)
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next() >> 32) }
     }
@@ -38,16 +38,16 @@ import Testing
     }
 
     @discardableResult
-    private func fill(
-        _ shelf: DiskShelf, _ release: (id: Digest, bytes: [UInt8], [Digest: [UInt8]]),
+    private func download(
+        _ store: DiskContentStore, _ release: (id: Digest, bytes: [UInt8], [Digest: [UInt8]]),
         atMost most: Int = .max
     ) throws -> Int {
-        try shelf.begin(release.id, release.bytes, channel: "menu")
-        let layout = try #require(shelf.layout(release.id))
+        try store.begin(release.id, release.bytes, channel: "menu")
+        let layout = try #require(store.layout(release.id))
         var written = 0
-        for (place, chunk) in layout.chunks.enumerated() where !shelf.holds(release.id, place) {
+        for (index, chunk) in layout.chunks.enumerated() where !store.hasChunk(release.id, index) {
             guard written < most else { return written }
-            #expect(shelf.write(release.id, place, bytes: release.2[chunk.id] ?? []))
+            #expect(store.write(release.id, index, bytes: release.2[chunk.id] ?? []))
             written += 1
         }
         return written
@@ -61,17 +61,17 @@ import Testing
         throws
     {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let one = release(["a/b": noise(90_000, 1), "run.sh": [1], "empty": []])
-        try fill(shelf, one)
-        #expect(!shelf.isWhole(one.id) && shelf.active("menu") == nil)
-        try shelf.finish(one.id)
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: one.id)
-        #expect(contents("a/b") == noise(90_000, 1) && contents("empty") == [])
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let first = release(["a/b": randomBytes(90_000, 1), "run.sh": [1], "empty": []])
+        try download(store, first)
+        #expect(!store.isComplete(first.id) && store.active("menu") == nil)
+        try store.finish(first.id)
+        try store.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: first.id)
+        #expect(contents("a/b") == randomBytes(90_000, 1) && contents("empty") == [])
         #expect(FileManager.default.isExecutableFile(atPath: "\(root)/menu/active/run.sh"))
-        let again = try DiskShelf(root: root, reserve: 0)
+        let again = try DiskContentStore(root: root, reserve: 0)
         #expect(again.active("menu") == ReleaseNumber(epoch: 1, version: 2))
-        #expect(again.isWhole(one.id))
+        #expect(again.isComplete(first.id))
         try FileManager.default.removeItem(atPath: root)
     }
 
@@ -79,24 +79,24 @@ import Testing
         throws
     {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let same = noise(500_000, 2)
-        var other = noise(600_000, 3)
-        try fill(shelf, release(["same": same, "other": other]))
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let same = randomBytes(500_000, 2)
+        var other = randomBytes(600_000, 3)
+        try download(store, release(["same": same, "other": other]))
         let first = release(["same": same, "other": other])
-        try shelf.finish(first.id)
-        other.replaceSubrange(300_000..<300_010, with: noise(10, 4))
+        try store.finish(first.id)
+        other.replaceSubrange(300_000..<300_010, with: randomBytes(10, 4))
         let second = release(["same": same, "moved": same, "other": other])
-        #expect(try fill(shelf, second) <= 2)
-        try shelf.finish(second.id)
+        #expect(try download(store, second) <= 2)
+        try store.finish(second.id)
         let links = ["\(first.id)/same", "\(second.id)/same", "\(second.id)/moved"].map { name in
             (try? FileManager.default.attributesOfItem(atPath: "\(root)/menu/trees/\(name)"))?[
                 .systemFileNumber] as? Int
         }
         #expect(Set(links).count == 1 && links[0] != nil)
         // Collecting the old release keeps the files that the new one shares.
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 4), manifest: second.id)
-        shelf.collect(
+        try store.activate("menu", ReleaseNumber(epoch: 1, version: 4), manifest: second.id)
+        store.prune(
             "menu", keeping: [second.id], numbers: [ReleaseNumber(epoch: 1, version: 4)])
         #expect(contents("same") == same && contents("other") == other)
         #expect(!FileManager.default.fileExists(atPath: "\(root)/menu/trees/\(first.id)"))
@@ -105,35 +105,38 @@ import Testing
 
     @Test func `drops an unfinished download, but not a complete release`() throws {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let (one, two) = (release(["a": noise(900_000, 5)]), release(["b": noise(900_000, 6)]))
-        try fill(shelf, one)
-        try shelf.finish(one.id)
-        #expect(try fill(shelf, two, atMost: 7) == 7)
-        shelf.dropUnfinished(one.id)
-        shelf.dropUnfinished(two.id)
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let (first, second) = (
+            release(["a": randomBytes(900_000, 5)]), release(["b": randomBytes(900_000, 6)])
+        )
+        try download(store, first)
+        try store.finish(first.id)
+        #expect(try download(store, second, atMost: 7) == 7)
+        store.dropUnfinished(first.id)
+        store.dropUnfinished(second.id)
         let left = try FileManager.default.contentsOfDirectory(atPath: "\(root)/menu/trees")
-        #expect(left == ["\(one.id)"] && shelf.isWhole(one.id) && shelf.layout(two.id) == nil)
+        #expect(
+            left == ["\(first.id)"] && store.isComplete(first.id) && store.layout(second.id) == nil)
         try FileManager.default.removeItem(atPath: root)
     }
 
     @Test func `resumes a download, and refetches chunks with a wrong hash`() throws {
         try Sodium.start()
-        let one = release(["a": noise(900_000, 5)])
-        let before = try fill(try DiskShelf(root: root, reserve: 0), one, atMost: 7)
+        let first = release(["a": randomBytes(900_000, 5)])
+        let before = try download(try DiskContentStore(root: root, reserve: 0), first, atMost: 7)
         #expect(before == 7)
         // Simulate a chunk that a power cut has torn.
-        let part = "\(root)/menu/trees/\(one.id).part/a"
+        let part = "\(root)/menu/trees/\(first.id).part/a"
         let file = try #require(FileHandle(forWritingAtPath: part))
         try file.seek(toOffset: 20_000)
         file.write(Data([1, 2, 3]))
         try file.close()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let count = Layout(try Manifest(decoding: one.bytes)).chunks.count
-        #expect(try fill(shelf, one) == count - 6)
-        try shelf.finish(one.id)
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: one.id)
-        #expect(contents("a") == noise(900_000, 5))
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let count = Layout(try Manifest(decoding: first.bytes)).chunks.count
+        #expect(try download(store, first) == count - 6)
+        try store.finish(first.id)
+        try store.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: first.id)
+        #expect(contents("a") == randomBytes(900_000, 5))
         try FileManager.default.removeItem(atPath: root)
     }
 
@@ -142,25 +145,25 @@ import Testing
         throws
     {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let one = release(["a": noise(300_000, 6), "b": noise(40_000, 7)])
-        try fill(shelf, one)
-        try shelf.finish(one.id)
-        #expect(shelf.scrub(one.id, from: 0, budget: .max).damaged.isEmpty)
-        let path = "\(root)/menu/trees/\(one.id)/a"
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let first = release(["a": randomBytes(300_000, 6), "b": randomBytes(40_000, 7)])
+        try download(store, first)
+        try store.finish(first.id)
+        #expect(store.scrub(first.id, from: 0, budget: .max).damaged.isEmpty)
+        let path = "\(root)/menu/trees/\(first.id)/a"
         chmod(path, 0o644)
         let file = try #require(FileHandle(forWritingAtPath: path))
         try file.seek(toOffset: 150_000)
         file.write(Data([0xff, 0x00]))
         try file.close()
-        let damaged = shelf.scrub(one.id, from: 0, budget: .max).damaged
-        #expect(damaged.count == 1 && shelf.damagedFiles == [path])
-        let place = damaged[0]
-        #expect(!shelf.holds(one.id, place) && shelf.read(one.id, place) == nil)
-        let layout = try #require(shelf.layout(one.id))
-        #expect(shelf.write(one.id, place, bytes: one.2[layout.chunks[place].id] ?? []))
-        #expect(shelf.damagedFiles.isEmpty && shelf.read(one.id, place) != nil)
-        #expect(shelf.scrub(one.id, from: 0, budget: .max).damaged.isEmpty)
+        let corrupt = store.scrub(first.id, from: 0, budget: .max).damaged
+        #expect(corrupt.count == 1 && store.damagedFiles == [path])
+        let index = corrupt[0]
+        #expect(!store.hasChunk(first.id, index) && store.read(first.id, index) == nil)
+        let layout = try #require(store.layout(first.id))
+        #expect(store.write(first.id, index, bytes: first.2[layout.chunks[index].id] ?? []))
+        #expect(store.damagedFiles.isEmpty && store.read(first.id, index) != nil)
+        #expect(store.scrub(first.id, from: 0, budget: .max).damaged.isEmpty)
         try FileManager.default.removeItem(atPath: root)
     }
 
@@ -168,16 +171,16 @@ import Testing
         throws
     {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 1 << 50)
+        let store = try DiskContentStore(root: root, reserve: 1 << 50)
         #expect(throws: StoreError.self) {
-            try shelf.begin(release(["a": [1]]).id, release(["a": [1]]).bytes, channel: "menu")
+            try store.begin(release(["a": [1]]).id, release(["a": [1]]).bytes, channel: "menu")
         }
-        let roomy = try DiskShelf(root: root, reserve: 0)
-        let evil = Manifest(
+        let unreserved = try DiskContentStore(root: root, reserve: 0)
+        let escaping = Manifest(
             channel: "menu", files: [Manifest.File(path: "../x", isExecutable: false, chunks: [])])
-        let bytes = evil.encoded
+        let bytes = escaping.encoded
         #expect(throws: StoreError.self) {
-            try roomy.begin(Manifest.id(ofManifest: bytes), bytes, channel: "menu")
+            try unreserved.begin(Manifest.id(ofManifest: bytes), bytes, channel: "menu")
         }
         #expect(!FileManager.default.fileExists(atPath: "\(root)/menu"))
         try FileManager.default.removeItem(atPath: root)
@@ -185,16 +188,16 @@ import Testing
 
     @Test func `does not write through a planted symbolic link`() throws {
         try Sodium.start()
-        let shelf = try DiskShelf(root: root, reserve: 0)
-        let one = release(["a": noise(20_000, 8)])
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let first = release(["a": randomBytes(20_000, 8)])
         let victim = root + "-victim"
         _ = FileManager.default.createFile(atPath: victim, contents: Data([9]))
         try FileManager.default.createDirectory(
-            atPath: "\(root)/menu/trees/\(one.id).part", withIntermediateDirectories: true)
+            atPath: "\(root)/menu/trees/\(first.id).part", withIntermediateDirectories: true)
         try FileManager.default.createSymbolicLink(
-            atPath: "\(root)/menu/trees/\(one.id).part/a", withDestinationPath: victim)
+            atPath: "\(root)/menu/trees/\(first.id).part/a", withDestinationPath: victim)
         #expect(throws: StoreError.self) {
-            try shelf.begin(one.id, one.bytes, channel: "menu")
+            try store.begin(first.id, first.bytes, channel: "menu")
         }
         #expect(FileManager.default.contents(atPath: victim) == Data([9]))
         try FileManager.default.removeItem(atPath: root)
@@ -202,7 +205,7 @@ import Testing
     }
 }
 
-extension DiskShelf {
+extension DiskContentStore {
     fileprivate convenience init(root: String, reserve: UInt64) throws {
         try self.init(root: root, reserve: reserve) { Issue.record("cannot \($0): \($1)") }
     }

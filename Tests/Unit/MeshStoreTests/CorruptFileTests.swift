@@ -12,19 +12,19 @@ import MeshTrust
 internal import Synchronization
 import Testing
 
-private let all: [String: NamespacePolicy] = ["menu": .menu]
+private let policies: [String: NamespacePolicy] = ["menu": .menu]
 
 @Suite struct `A database file` {
     private let menu = Scope("menu@all")!
     private let mesh: TestMesh
     private let centre: Store
     private let identity: DataDirectory.Identity
-    private let whole: Data
+    private let intact: Data
     private var path: String { mesh.path(identity) }
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
+        centre = try await mesh.centre(policies)
         identity = mesh.identity("site")
         for index in 0..<40 {
             try await centre.put(menu, "k\(index)", "value \(index)")
@@ -35,15 +35,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         _ = try await store.reconcile(with: centre)
         try #require(try store.root(of: menu) == centre.root(of: menu))
         store.close()
-        whole = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity)))
+        intact = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity)))
     }
 
     /// Flips bits in the file, reopens and scrubs it, and expects a sync to restore every record.
-    private func expectHealing(_ offset: Int, bit: UInt8) async throws {
-        var rotten = whole
-        rotten[offset] ^= bit
+    private func expectRepair(_ offset: Int, bit: UInt8) async throws {
+        var corrupt = intact
+        corrupt[offset] ^= bit
         for suffix in ["-wal", "-shm"] { unlink(path + suffix) }
-        try rotten.write(to: URL(fileURLWithPath: path))
+        try corrupt.write(to: URL(fileURLWithPath: path))
         let store = try mesh.recovering(identity).store
         defer { store.close() }
         try store.scrubAll()
@@ -57,21 +57,21 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
 
     @Test func `recovers a record whichever copy of its key is corrupt`() async throws {
         var offsets: [Int] = []
-        var place = whole.startIndex
-        while let found = whole.range(of: Data("needle".utf8), in: place..<whole.endIndex) {
+        var start = intact.startIndex
+        while let found = intact.range(of: Data("needle".utf8), in: start..<intact.endIndex) {
             offsets.append(found.lowerBound + 2)
-            place = found.upperBound
+            start = found.upperBound
         }
         // The key is in the encoded record, in its own column and in the index.
         #expect(offsets.count >= 3)
-        for offset in offsets { try await expectHealing(offset, bit: 3) }
+        for offset in offsets { try await expectRepair(offset, bit: 3) }
     }
 
     @Test func `heals after two bits flip anywhere`() async throws {
         var random = SeededGenerator(seed: 7)
         for _ in 0..<30 {
-            let offset = Int(random.next() % UInt64(whole.count))
-            try await expectHealing(offset, bit: 3 << UInt8(random.next() % 7))
+            let offset = Int(random.next() % UInt64(intact.count))
+            try await expectRepair(offset, bit: 3 << UInt8(random.next() % 7))
         }
     }
 

@@ -9,7 +9,7 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-private let all: [String: NamespacePolicy] = ["menu": .menu, "prices": .prices]
+private let policies: [String: NamespacePolicy] = ["menu": .menu, "prices": .prices]
 private let menu = Scope("menu@all")!
 private let prices = Scope("prices@site/s1")!
 
@@ -20,12 +20,12 @@ private let prices = Scope("prices@site/s1")!
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
+        centre = try await mesh.centre(policies)
         identity = mesh.identity("site")
     }
 
-    private func filled(_ seal: StorageSeal?) async throws -> Store {
-        let store = try mesh.store(identity, seal: seal)
+    private func syncedStore(_ cipher: StorageCipher?) async throws -> Store {
+        let store = try mesh.store(identity, encryption: cipher)
         #expect(try await store.reconcile(with: centre) != nil)
         return store
     }
@@ -41,41 +41,42 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [true, false])
-    func `writes no plaintext value to disk, unlike an unencrypted one`(isSealed: Bool) async throws
+    func `writes no plaintext value to disk, unlike an unencrypted one`(isEncrypted: Bool)
+        async throws
     {
         try await centre.put(menu, "soup", "of the centre: tomato")
-        let store = try await filled(isSealed ? TestMesh.seal : nil)
+        let store = try await syncedStore(isEncrypted ? TestMesh.encryption : nil)
         try await store.put(prices, "a", "first of the site")
         try await store.put(prices, "a", "second of the site")
         for isClosed in [false, true] {
             if isClosed { store.close() }
             for text in ["of the centre", "first of", "second of"] {
-                #expect(try isOnDisk(text) != isSealed)
+                #expect(try isOnDisk(text) != isEncrypted)
             }
         }
     }
 
     @Test func `opens only with its own key, and keeps its records`() async throws {
-        let store = try await filled(TestMesh.seal)
+        let store = try await syncedStore(TestMesh.encryption)
         try await store.put(prices, "a", "1")
         store.close()
-        for seal in [StorageSeal(TestMesh.bytes(6, 6)), nil] {
-            #expect(throws: StoreError.self) { try mesh.store(identity, seal: seal) }
+        for cipher in [StorageCipher(TestMesh.bytes(6, 6)), nil] {
+            #expect(throws: StoreError.self) { try mesh.store(identity, encryption: cipher) }
         }
         // This also holds if the metadata that identifies the key is corrupt.
-        try mesh.rot(identity, "UPDATE meta SET value = zeroblob(40) WHERE name = 'seal'")
+        try mesh.corrupt(identity, "UPDATE meta SET value = zeroblob(40) WHERE name = 'seal'")
         #expect(throws: StoreError.self) {
-            try mesh.store(identity, seal: StorageSeal(TestMesh.bytes(6, 6)))
+            try mesh.store(identity, encryption: StorageCipher(TestMesh.bytes(6, 6)))
         }
-        let again = try mesh.store(identity, seal: TestMesh.seal)
+        let again = try mesh.store(identity, encryption: TestMesh.encryption)
         #expect(try again.text(prices, "a") == "1")
     }
 
     @Test func `fetches a corrupt record again`() async throws {
         for index in 0..<20 { try await centre.put(menu, "k\(index)", "value \(index)") }
-        let store = try await filled(TestMesh.seal)
+        let store = try await syncedStore(TestMesh.encryption)
         store.close()
-        try mesh.rot(
+        try mesh.corrupt(
             identity,
             // Change the last byte.
             """
@@ -84,37 +85,41 @@ private let prices = Scope("prices@site/s1")!
             WHERE key = 'k7'
             """
         )
-        let opened = try mesh.store(identity, seal: TestMesh.seal)
+        let opened = try mesh.store(identity, encryption: TestMesh.encryption)
         try opened.scrubAll()
         #expect(try opened.text(menu, "k7") == nil)
-        #expect(try opened.reader.damageCount() == 1)
+        #expect(try opened.reader.lostRecordCount() == 1)
         #expect(try await opened.reconcile(with: centre) != nil)
         #expect(try opened.text(menu, "k7") == "value 7")
-        #expect(try opened.reader.damageCount() == 0)
+        #expect(try opened.reader.lostRecordCount() == 0)
     }
 
     @Test func `encrypts escrowed keys, and keeps a server's first three and its newest`()
         async throws
     {
-        let store = try await filled(TestMesh.seal)
+        let store = try await syncedStore(TestMesh.encryption)
         let node: NodeID = TestMesh.bytes(1, 1)
         let keys: [Bytes32] = (0..<6).map { TestMesh.bytes(9, $0) }
-        for key in keys { try store.reader.deposits.keep(key, of: node) }
-        for (place, key) in keys.enumerated() {
-            let held = try store.reader.deposits.key(StorageSeal.name(of: key), of: node)
-            #expect(held == ([3, 4].contains(place) ? nil : key))
+        for key in keys { try store.reader.escrowedKeys.save(key, of: node) }
+        for (index, key) in keys.enumerated() {
+            let escrowed = try store.reader.escrowedKeys.key(StorageCipher.keyID(of: key), of: node)
+            #expect(escrowed == ([3, 4].contains(index) ? nil : key))
         }
         #expect(
-            try store.reader.deposits.key(StorageSeal.name(of: keys[5]), of: TestMesh.bytes(1, 2))
+            try store.reader.escrowedKeys.key(
+                StorageCipher.keyID(of: keys[5]), of: TestMesh.bytes(1, 2))
                 == nil)
-        #expect(try store.reader.deposits.isKept(for: node))
-        #expect(try store.reader.deposits.wards() == [node])
+        #expect(try store.reader.escrowedKeys.hasKey(for: node))
+        #expect(try store.reader.escrowedKeys.owners() == [node])
         // A corrupt key counts as absent, and can be stored again.
-        let rotten = node.array + StorageSeal.name(of: keys[0]).array
-        try store.reader.notes.keep(.deposit, rotten, value: [UInt8](repeating: 0, count: 81))
-        #expect(try store.reader.deposits.key(StorageSeal.name(of: keys[0]), of: node) == nil)
-        try store.reader.deposits.keep(keys[0], of: node)
-        #expect(try store.reader.deposits.key(StorageSeal.name(of: keys[0]), of: node) == keys[0])
+        let corrupt = node.array + StorageCipher.keyID(of: keys[0]).array
+        try store.reader.notes.put(.deposit, corrupt, value: [UInt8](repeating: 0, count: 81))
+        #expect(
+            try store.reader.escrowedKeys.key(StorageCipher.keyID(of: keys[0]), of: node) == nil)
+        try store.reader.escrowedKeys.save(keys[0], of: node)
+        #expect(
+            try store.reader.escrowedKeys.key(StorageCipher.keyID(of: keys[0]), of: node) == keys[0]
+        )
         let notes = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity) + "-notes"))
         for key in keys { #expect(notes.range(of: Data(key.array)) == nil) }
         store.close()
@@ -124,20 +129,20 @@ private let prices = Scope("prices@site/s1")!
 @Suite struct `The storage cipher` {
     @Test(arguments: [0, 1, 300, 70_000])
     func `round-trips, and rejects a wrong key or altered ciphertext`(count: Int) {
-        let (one, other) = (TestMesh.seal, StorageSeal(TestMesh.bytes(6, 6)))
+        let (cipher, other) = (TestMesh.encryption, StorageCipher(TestMesh.bytes(6, 6)))
         let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
-        let box = one.seal(bytes)
-        #expect(box.count == count + StorageSeal.overhead)
-        #expect(one.open(box) == bytes)
-        #expect(one.seal(bytes) != box)
-        #expect(other.open(box) == nil)
-        for place in [0, 1, 24, box.count - 1, box.count / 2] {
-            var changed = box
-            changed[place] ^= 1
-            #expect(one.open(changed) == nil)
+        let ciphertext = cipher.encrypt(bytes)
+        #expect(ciphertext.count == count + StorageCipher.overhead)
+        #expect(cipher.decrypt(ciphertext) == bytes)
+        #expect(cipher.encrypt(bytes) != ciphertext)
+        #expect(other.decrypt(ciphertext) == nil)
+        for index in [0, 1, 24, ciphertext.count - 1, ciphertext.count / 2] {
+            var changed = ciphertext
+            changed[index] ^= 1
+            #expect(cipher.decrypt(changed) == nil)
         }
-        for length in [0, 1, 40, box.count - 1] where length < box.count {
-            #expect(one.open(Array(box.prefix(length))) == nil)
+        for length in [0, 1, 40, ciphertext.count - 1] where length < ciphertext.count {
+            #expect(cipher.decrypt(Array(ciphertext.prefix(length))) == nil)
         }
     }
 }

@@ -14,10 +14,10 @@ import Testing
 
     /// Leaves free pages before the server's newest records.
     private func freePages(_ mebibytes: Int, in server: MenuServer) async throws {
-        try server.mesh.rot(
+        try server.mesh.corrupt(
             server.identity, "CREATE TABLE filler AS SELECT zeroblob(\(mebibytes * Self.mebibyte))")
         try await server.write(.put, 0..<200, size: 1000)
-        try server.mesh.rot(server.identity, "DROP TABLE filler")
+        try server.mesh.corrupt(server.identity, "DROP TABLE filler")
     }
 
     private func fileSize(_ server: MenuServer, _ suffix: String = "") throws -> Int {
@@ -44,9 +44,9 @@ import Testing
         let server = try await MenuServer()
         defer { server.store.close() }
         try await freePages(18, in: server)
-        try server.mesh.rot(server.identity, "PRAGMA wal_checkpoint(TRUNCATE)")
+        try server.mesh.corrupt(server.identity, "PRAGMA wal_checkpoint(TRUNCATE)")
         try server.storage.maintain(isIdle: false)
-        try server.mesh.rot(
+        try server.mesh.corrupt(
             server.identity,
             """
             DELETE FROM record WHERE key LIKE 'k%';
@@ -76,13 +76,13 @@ import Testing
         let server = try await MenuServer()
         defer { server.store.close() }
         let authors = (100...102).map { "(\($0), x'00', \($0), 0)" }.joined(separator: ",")
-        try server.mesh.rot(
+        try server.mesh.corrupt(
             server.identity, "INSERT INTO author VALUES\(authors); INSERT INTO \(row)")
         try server.storage.maintain(isIdle: false)
         // Only the unreferenced ID 101 was deleted. The highest ID is always retained.
         let free = (100...102).filter { id in
             let insertion = "INSERT INTO author VALUES(\(id), x'01', \(id), 0)"
-            return (try? server.mesh.rot(server.identity, insertion)) != nil
+            return (try? server.mesh.corrupt(server.identity, insertion)) != nil
         }
         #expect(free == [101])
     }
@@ -91,7 +91,7 @@ import Testing
         let server = try await MenuServer()
         defer { server.store.close() }
         try await freePages(4, in: server)
-        try server.mesh.rot(
+        try server.mesh.corrupt(
             server.identity,
             """
             INSERT INTO author VALUES(100, x'00', 1, 0), (101, x'00', 2, 0);

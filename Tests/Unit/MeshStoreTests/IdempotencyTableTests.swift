@@ -21,7 +21,7 @@ import Testing
         try db.run("BEGIN")
         for (name, number) in values {
             let receipt = Receipt(dot: nil, live: [], isNew: false, value: number)
-            try table.store(StoredAnswer(request: .zero, receipts: [receipt]), named: name, db)
+            try table.store(IdempotencyEntry(request: .zero, receipts: [receipt]), named: name, db)
             #expect(try value(name, in: table) == number)
         }
         try table.trim(db)
@@ -30,7 +30,7 @@ import Testing
     }
 
     private func value(_ name: String, in table: IdempotencyTable) throws -> Int64? {
-        try table.answer(named: name, db)?.receipts.first?.value
+        try table.entry(named: name, db)?.receipts.first?.value
     }
 
     @Test func `agrees with a dictionary through replacements, rollbacks and a restart`() throws {
@@ -38,22 +38,22 @@ import Testing
         var model: [String: Int64] = [:]
         for round in 0..<90 {
             let values: [(String, Int64)] = (0..<12).map { (step: Int) in
-                let place: Int = round * 53 + step % 10
-                return (names[place % names.count], Int64(round * 100 + step))
+                let index: Int = round * 53 + step % 10
+                return (names[index % names.count], Int64(round * 100 + step))
             }
             try store(values, commits: round % 3 != 0)
             if round % 3 != 0 { model.merge(values) { $1 } }
             for (name, _) in values { #expect(try value(name, in: table) == model[name]) }
         }
-        for one in [table, IdempotencyTable()] {
-            for name in names { #expect(try value(name, in: one) == model[name]) }
+        for instance in [table, IdempotencyTable()] {
+            for name in names { #expect(try value(name, in: instance) == model[name]) }
         }
         #expect(try db.integer("SELECT count(*) FROM idempotency") == model.count)
     }
 
     @Test(arguments: ["", "~"])
-    func `drops the oldest entry of one kind only when the newest commits`(mark: String) throws {
-        let sign: Int = mark.isEmpty ? 1 : -1
+    func `drops the oldest entry of one kind only when the newest commits`(prefix: String) throws {
+        let sign: Int = prefix.isEmpty ? 1 : -1
         for (number, name) in [
             (-1, "other"), (1, "a"), (2, "b"), (StoreLimits.idempotencyKeys - 99, "c"),
         ] {
@@ -62,11 +62,11 @@ import Testing
                     "INSERT INTO idempotency VALUES(\(sign * number), '\(name)', zeroblob(32), x'')"
             )
         }
-        let values: [(String, Int64)] = (0..<100).map { ("\(mark)\($0)", $0) }
+        let values: [(String, Int64)] = (0..<100).map { ("\(prefix)\($0)", $0) }
         for commits in [false, true] {
             try store(values, commits: commits)
-            let kept = try ["other", "a", "b"].filter { try table.answer(named: $0, db) != nil }
-            #expect(kept == (commits ? ["other", "b"] : ["other", "a", "b"]))
+            let remaining = try ["other", "a", "b"].filter { try table.entry(named: $0, db) != nil }
+            #expect(remaining == (commits ? ["other", "b"] : ["other", "a", "b"]))
         }
     }
 

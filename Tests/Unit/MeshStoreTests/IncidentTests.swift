@@ -12,7 +12,8 @@ import Testing
         var incident = Incident(.discarded, of: node)
         incident.noticed = time
         for sequence in sequences {
-            let dot = Dot(author: Author(node: node, life: Life(2)), sequence: sequence)
+            let dot = Dot(
+                author: Author(node: node, generation: WriterGeneration(2)), sequence: sequence)
             incident.add(try RecordKey("o/\(sequence)"), in: Scope("orders@site/s1")!, at: dot)
         }
         return incident
@@ -47,7 +48,7 @@ import Testing
         stored.acknowledgedAt = 2
         let reopened = try #require(try found([9000], at: 3).updating(stored))
         #expect(reopened.acknowledgedAt == nil && !reopened.isCountComplete)
-        #expect(try Findings(mark: reopened.encoded, now: 3).sorted == [reopened])
+        #expect(try Findings(stored: reopened.encoded, now: 3).sorted == [reopened])
     }
 
     @Test func `expires thirty days after its acknowledgement`() throws {

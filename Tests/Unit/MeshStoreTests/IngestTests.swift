@@ -13,13 +13,15 @@ import Testing
 
 private let orders = Scope("orders@site/s1")!
 private let prices = Scope("prices@site/s1")!
-private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
+private let policies: [String: NamespacePolicy] = [
+    "menu": .menu, "orders": .orders, "prices": .prices,
+]
 
 @Suite struct `Ingesting a peer's commits` {
     /// A site's store, and a writer of the same site whose certificate it knows.
-    private func scene() async throws -> (TestMesh, Store, PeerWriter) {
+    private func makeFixture() async throws -> (TestMesh, Store, PeerWriter) {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let store = try mesh.store(mesh.identity("receiver"))
         #expect(try await store.reconcile(with: centre) != nil)
         let writer = PeerWriter(mesh.identity("writer"))
@@ -27,7 +29,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         return (mesh, store, writer)
     }
 
-    private func judge(_ store: Store, _ message: CommitsMessage) async throws -> IngestOutcome {
+    private func ingest(_ store: Store, _ message: CommitsMessage) async throws -> IngestOutcome {
         try #require(
             try await store.writer.ingest([try CommitsMessage(decoding: message.encoded)]).first)
     }
@@ -35,29 +37,29 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `stores an authorised commit, and ignores its duplicate`()
         async throws
     {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let message = writer.message(orders, [try writer.record("a"), try writer.record("b")])
-        #expect(try await judge(store, message).stored == 2)
+        #expect(try await ingest(store, message).stored == 2)
         let root = try store.root(of: orders)
-        #expect(try await judge(store, message).isDuplicate)
+        #expect(try await ingest(store, message).isDuplicate)
         #expect(try store.root(of: orders) == root)
     }
 
     @Test func `refuses a signature by another key`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let message = writer.message(orders, [try writer.record("a")], key: TestMesh.key(99, 9))
-        #expect(try await judge(store, message).refusal == .badSignature)
+        #expect(try await ingest(store, message).refusal == .badSignature)
         #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
     @Test func `refuses a commit that was signed for another mesh`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let message = writer.message(orders, [try writer.record("a")], mesh: TestMesh.bytes(8, 8))
-        #expect(try await judge(store, message).refusal == .badSignature)
+        #expect(try await ingest(store, message).refusal == .badSignature)
     }
 
     @Test func `stores nothing if any byte is changed`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let bytes = writer.message(orders, [try writer.record("a"), try writer.record("b")]).encoded
         for index in bytes.indices {
             var changed = bytes
@@ -71,46 +73,46 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test func `refuses a commit outside the author's grant`() async throws {
-        let (mesh, store, _) = try await scene()
-        let stranger = PeerWriter(mesh.identity("stranger", site: "s10"))
-        try store.reader.certificates.add(stranger.identity.certificate)
-        let message = stranger.message(orders, [try stranger.record("a")])
-        #expect(try await judge(store, message).refusal == .notGranted)
+        let (mesh, store, _) = try await makeFixture()
+        let outsider = PeerWriter(mesh.identity("stranger", site: "s10"))
+        try store.reader.certificates.add(outsider.identity.certificate)
+        let message = outsider.message(orders, [try outsider.record("a")])
+        #expect(try await ingest(store, message).refusal == .notGranted)
     }
 
     @Test func `requires the author's certificate and the namespace's policy`() async throws {
-        let (mesh, store, writer) = try await scene()
+        let (mesh, store, writer) = try await makeFixture()
         let unknown = PeerWriter(mesh.identity("unknown"))
         #expect(
-            try await judge(store, unknown.message(orders, [try unknown.record("a")])).refusal
+            try await ingest(store, unknown.message(orders, [try unknown.record("a")])).refusal
                 == .authorUnknown)
         let nowhere = Scope("nowhere@site/s1")!
-        let early = try await judge(store, writer.message(nowhere, [try writer.record("a")]))
-        #expect(early.waits == .policy(.builtIn, namespace: "nowhere"))
+        let early = try await ingest(store, writer.message(nowhere, [try writer.record("a")]))
+        #expect(early.waitsFor == .policy(.builtIn, namespace: "nowhere"))
     }
 
     @Test func `refuses a scope that this server does not replicate`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let elsewhere = Scope("orders@site/s2")!
         #expect(
-            try await judge(store, writer.message(elsewhere, [try writer.record("a")])).refusal
+            try await ingest(store, writer.message(elsewhere, [try writer.record("a")])).refusal
                 == .wrongAudience)
     }
 
     @Test func `does not store a commit that follows a gap in its log`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let first = writer.message(orders, [try writer.record("a")])
         let third = writer.message(orders, [try writer.record("c")], first: 3)
-        let outcome = try await judge(store, third)
+        let outcome = try await ingest(store, third)
         #expect(outcome.hasGap)
         #expect(outcome.stored == 0)
         #expect(try store.reader.liveCount(in: orders) == 0)
-        #expect(try store.reader.consult { try $0.logs(of: orders) }.isEmpty)
+        #expect(try store.reader.readDigests { try $0.logs(of: orders) }.isEmpty)
         let second = writer.message(
             orders, [try writer.record("b")], first: 2,
             previous: first.commits[0].header.id(in: store.reader.identity.root.meshID))
-        for message in [first, second, third] { _ = try await judge(store, message) }
-        #expect(try store.reader.consult { try $0.logs(of: orders) }.first?.frontier == 3)
+        for message in [first, second, third] { _ = try await ingest(store, message) }
+        #expect(try store.reader.readDigests { try $0.logs(of: orders) }.first?.frontier == 3)
         #expect(try store.reader.liveCount(in: orders) == 3)
     }
 
@@ -120,12 +122,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     {
         var roots: Set<Digest> = []
         for order in 0..<2 {
-            let (_, store, writer) = try await scene()
+            let (_, store, writer) = try await makeFixture()
             let one = writer.message(prices, [try writer.record("a", "one")])
             let two = writer.message(prices, [try writer.record("a", "two")])
             for message in order == 0 ? [one, two] : [two, one] {
-                _ = try await judge(store, message)
-                _ = try await judge(store, writer.fill(message.commits))
+                _ = try await ingest(store, message)
+                _ = try await ingest(store, writer.fill(message.commits))
             }
             #expect(try store.reader.logs.forkedAuthors() == [writer.author])
             #expect(store.reader.statistics.counts.forks > 0)
@@ -141,7 +143,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     {
         // After a common first commit, one branch has 2 records and the other has 5.
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let (one, two) = (
             try mesh.store(mesh.identity("one")), try mesh.store(mesh.identity("two"))
         )
@@ -149,12 +151,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for store in [one, two] {
             #expect(try await store.reconcile(with: centre) != nil)
             try store.reader.certificates.add(writer.identity.certificate)
-            _ = try await judge(store, writer.message(prices, [try writer.record("start")]))
+            _ = try await ingest(store, writer.message(prices, [try writer.record("start")]))
         }
         let short = writer.message(prices, try names.map { try writer.record($0) }, first: 2)
         let long = writer.message(prices, try (1...5).map { try writer.record("l\($0)") }, first: 2)
-        _ = try await judge(one, short)
-        _ = try await judge(two, long)
+        _ = try await ingest(one, short)
+        _ = try await ingest(two, long)
         for _ in 0..<4 { _ = try await one.reconcile(with: two) }
         #expect(try one.root(of: prices) == two.root(of: prices))
         #expect([3, 6].contains(try one.reader.liveCount(in: prices)))
@@ -169,7 +171,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `replicates a record that depends on the losing branch of a fork`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let (writer, reader) = (
             PeerWriter(mesh.identity("writer")), PeerWriter(mesh.identity("reader"))
         )
@@ -188,12 +190,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let name = { (message: CommitsMessage) in message.commits[0].header.id(in: mesh.root.meshID)
         }
         let short = try #require(all.first { name($0) < name(long) })
-        _ = try await judge(one, long)
-        _ = try await judge(
+        _ = try await ingest(one, long)
+        _ = try await ingest(
             one, reader.message(prices, [try reader.record("r", "seen", seen: [writer.dot(5)])]))
-        _ = try await judge(one, writer.fill(short.commits))
+        _ = try await ingest(one, writer.fill(short.commits))
         #expect(
-            try one.reader.consult { try $0.logs(of: prices) }.map(\.frontier).sorted() == [1, 1])
+            try one.reader.readDigests { try $0.logs(of: prices) }.map(\.frontier).sorted() == [
+                1, 1,
+            ])
         let late = try await server("late")
         for _ in 0..<3 { _ = try await late.reconcile(with: one) }
         #expect(try late.text(prices, "r") == "seen")
@@ -206,7 +210,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         for seed in 0..<4 {
-            let (mesh, store, writer) = try await scene()
+            let (mesh, store, writer) = try await makeFixture()
             let first = writer.message(
                 prices, [try writer.record("a\(seed)"), try writer.record("b")])
             let next = writer.message(prices, [try writer.record("a\(seed)")], first: 3)
@@ -223,15 +227,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test func `reports a broken hash chain as a fork`() async throws {
-        let (_, store, writer) = try await scene()
-        _ = try await judge(store, writer.message(prices, [try writer.record("a")]))
+        let (_, store, writer) = try await makeFixture()
+        _ = try await ingest(store, writer.message(prices, [try writer.record("a")]))
         let next = writer.message(
             prices, [try writer.record("b")], first: 2, previous: TestMesh.bytes(4, 4))
-        #expect(try await judge(store, next).isFork)
+        #expect(try await ingest(store, next).isFork)
     }
 
     @Test func `keeps both values if a backfilled commit breaks the hash chain`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let mesh = store.reader.identity.root.meshID
         let start = writer.commit(prices, [try writer.record("x")])
         let after = start.header.id(in: mesh)
@@ -239,11 +243,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let gone = writer.commit(prices, [try writer.record("y")], first: 2, previous: after)
         let third = writer.commit(
             prices, [try writer.record("a", "two")], first: 3, previous: gone.header.id(in: mesh))
-        _ = try await judge(store, writer.run([start, third], after: 0))
+        _ = try await ingest(store, writer.run([start, third], after: 0))
         #expect(try store.reader.logs.forkedAuthors().isEmpty)
         let rival = writer.commit(
             prices, [try writer.record("a", "one")], first: 2, previous: after)
-        #expect(try await judge(store, writer.fill([rival])).isFork)
+        #expect(try await ingest(store, writer.fill([rival])).isFork)
         #expect(try store.reader.logs.forkedAuthors() == [writer.author])
         #expect(try Set(store.values(prices, "a")) == ["one", "two"])
     }
@@ -251,16 +255,16 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `accepts a far-future timestamp, which a later write still supersedes`()
         async throws
     {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let future = try writer.record("a", "future", stamp: UInt64.max)
-        _ = try await judge(store, writer.message(prices, [future]))
+        _ = try await ingest(store, writer.message(prices, [future]))
         #expect(try store.text(prices, "a") == "future")
         try await store.put(prices, "a", "now")
         #expect(try store.text(prices, "a") == "now")
     }
 
     @Test func `ignores a superseded version that arrives late`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let other = try await store.put(prices, "x", "1")
         #expect(other.isNew)
         let old = writer.message(prices, [try writer.record("a", "old")])
@@ -269,14 +273,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             previous: old.commits[0].header.id(in: store.reader.identity.root.meshID))
         // The log first arrives without the older record, which is then backfilled.
         let first = try #require(old.commits.first)
-        let hollow = Commit(
+        let headerOnly = Commit(
             header: first.header, signature: first.signature,
             proof: CommitProof(noneOf: first.header), records: [])
         let run = CommitsMessage(
-            scope: prices, author: old.author, after: 0, through: 2, commits: [hollow] + new.commits
+            scope: prices, author: old.author, after: 0, through: 2,
+            commits: [headerOnly] + new.commits
         )
-        #expect(try await judge(store, run).stored == 1)
-        let late = try await judge(
+        #expect(try await ingest(store, run).stored == 1)
+        let late = try await ingest(
             store,
             CommitsMessage(
                 scope: prices, author: old.author, after: 0, through: 0, commits: old.commits))
@@ -286,11 +291,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test func `stores a tombstone for an unknown key`() async throws {
-        let (_, store, writer) = try await scene()
+        let (_, store, writer) = try await makeFixture()
         let gone = Record(
             kind: .delete, stamp: HybridTime(1), key: try RecordKey("ghost"), context: .empty,
             contentType: "", body: [])
-        #expect(try await judge(store, writer.message(prices, [gone])).stored == 1)
+        #expect(try await ingest(store, writer.message(prices, [gone])).stored == 1)
         #expect(try store.text(prices, "ghost") == nil)
         #expect(try store.reader.liveCount(in: prices) == 1)
     }
@@ -299,26 +304,26 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let mesh = try TestMesh()
         let writer = PeerWriter(mesh.identity("w"))
         let honest = writer.message(orders, [try writer.record("a")])
-        let lie = CommitsMessage(
+        let forged = CommitsMessage(
             scope: orders, author: writer.author, after: 0, through: 1 << 60,
             commits: honest.commits)
         #expect(throws: WireError.invalid("end of the run")) {
-            try CommitsMessage(decoding: lie.encoded)
+            try CommitsMessage(decoding: forged.encoded)
         }
     }
 
     @Test func `starts a new writer generation on receiving its own lost commits`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let identity = mesh.identity("site")
         let store = try mesh.store(identity)
         #expect(try await store.reconcile(with: centre) != nil)
         try await store.put(prices, "a", "1")
         let before = store.reader.author
-        let writer = PeerWriter(identity, life: before.life.value)
+        let writer = PeerWriter(identity, generation: before.generation.value)
         let lost = writer.message(prices, [try writer.record("b", "lost")], first: 2)
-        #expect(try await judge(store, lost).stored == 1)
-        #expect(store.reader.author.life != before.life)
+        #expect(try await ingest(store, lost).stored == 1)
+        #expect(store.reader.author.generation != before.generation)
         #expect(try store.text(prices, "b") == "lost")
     }
 }

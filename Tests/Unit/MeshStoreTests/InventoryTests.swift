@@ -13,7 +13,7 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
 extension Store {
-    fileprivate func take(_ revocation: Revocation) async throws {
+    fileprivate func addRevocation(_ revocation: Revocation) async throws {
         _ = try await withCheckedThrowingContinuation { continuation in
             writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
@@ -56,10 +56,10 @@ extension Store {
                     prices, [try writer.record("tea", price)], first: UInt64(index) + 1,
                     previous: honest.last?.header.id(in: mesh.root.meshID)))
         }
-        _ = try await witness.take(writer.run(honest))
+        _ = try await witness.receive(writer.run(honest))
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try witness.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
+            cutoffs: try witness.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
                 .map(
                     \.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
@@ -68,157 +68,159 @@ extension Store {
 
     /// Sends eight forgeries, so that one is likely to have the lower hash and win a fork.
     private func forge(
-        _ theft: Theft, at place: UInt64, over seen: Dot, to store: Store
+        _ theft: Theft, at sequence: UInt64, over seen: Dot, to store: Store
     ) async throws {
-        let previous = place == 1 ? nil : theft.honest[0].header.id(in: mesh.root.meshID)
-        for draw in 0..<8 {
+        let previous = sequence == 1 ? nil : theft.honest[0].header.id(in: mesh.root.meshID)
+        for attempt in 0..<8 {
             let forged = theft.writer.commit(
-                prices, [try theft.writer.record("soup", "forged \(draw)", seen: [seen])],
-                first: place, previous: previous)
-            _ = try await store.take(theft.writer.fill([forged]))
+                prices, [try theft.writer.record("soup", "forged \(attempt)", seen: [seen])],
+                first: sequence, previous: previous)
+            _ = try await store.receive(theft.writer.fill([forged]))
         }
     }
 
     @Test(arguments: [1, 2])
-    func `refuses forged commits below the cutoff`(place: UInt64) async throws {
-        let one = try await store("a")
-        let theft = try await theft(knownTo: one)
-        try await one.take(theft.document)
-        try await one.put(prices, "soup", "4")
+    func `refuses forged commits below the cutoff`(sequence: UInt64) async throws {
+        let server = try await store("a")
+        let theft = try await theft(knownTo: server)
+        try await server.addRevocation(theft.document)
+        try await server.put(prices, "soup", "4")
         try await forge(
-            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: one)
-        #expect(try one.values(prices, "soup") == ["4"])
-        #expect(try one.values(prices, "tea") == ["2"])
+            theft, at: sequence, over: Dot(author: server.reader.author, sequence: 1), to: server)
+        #expect(try server.values(prices, "soup") == ["4"])
+        #expect(try server.values(prices, "tea") == ["2"])
         // A new server receives the same records, and also refuses the forgeries.
-        let late = try await store("b")
-        #expect(try await late.reconcile(with: one) != nil)
+        let newcomer = try await store("b")
+        #expect(try await newcomer.reconcile(with: server) != nil)
         try await forge(
-            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: late)
-        #expect(try late.values(prices, "soup") == ["4"])
-        #expect(try late.root(of: prices) == one.root(of: prices))
+            theft, at: sequence, over: Dot(author: server.reader.author, sequence: 1), to: newcomer)
+        #expect(try newcomer.values(prices, "soup") == ["4"])
+        #expect(try newcomer.root(of: prices) == server.root(of: prices))
     }
 
     @Test(arguments: [1, 2])
-    func `removes forged commits that arrived before it`(place: UInt64)
+    func `removes forged commits that arrived before it`(sequence: UInt64)
         async throws
     {
-        let (one, late) = (try await store("a"), try await store("b"))
-        let theft = try await theft(knownTo: one)
-        try await one.put(prices, "soup", "4")
-        #expect(try await late.reconcile(with: one) != nil)
+        let (server, newcomer) = (try await store("a"), try await store("b"))
+        let theft = try await theft(knownTo: server)
+        try await server.put(prices, "soup", "4")
+        #expect(try await newcomer.reconcile(with: server) != nil)
         try await forge(
-            theft, at: place, over: Dot(author: one.reader.author, sequence: 1), to: late)
-        #expect(try late.text(prices, "soup")?.hasPrefix("forged") == true)
-        try await one.take(theft.document)
-        #expect(try await late.reconcile(with: one) != nil)
-        for store in [one, late] {
+            theft, at: sequence, over: Dot(author: server.reader.author, sequence: 1), to: newcomer)
+        #expect(try newcomer.text(prices, "soup")?.hasPrefix("forged") == true)
+        try await server.addRevocation(theft.document)
+        #expect(try await newcomer.reconcile(with: server) != nil)
+        for store in [server, newcomer] {
             #expect(try store.values(prices, "soup") == ["4"])
             #expect(try store.values(prices, "tea") == ["2"])
         }
-        #expect(try late.root(of: prices) == one.root(of: prices))
+        #expect(try newcomer.root(of: prices) == server.root(of: prices))
     }
 
     @Test func `can be split into documents that arrive in any order`()
         async throws
     {
-        let (one, two) = (try await store("a"), try await store("b"))
+        let (server, peer) = (try await store("a"), try await store("b"))
         let identity = mesh.identity("thief")
         // Each of the five starts begins a new log of orders.
         for day in 1...5 {
             let thief = try mesh.store(identity)
             if day == 1 { #expect(try await thief.reconcile(with: centre) != nil) }
             try await thief.put(orders, "o/\(day)", "sold")
-            #expect(try await thief.reconcile(with: one) != nil)
+            #expect(try await thief.reconcile(with: server) != nil)
             thief.close()
         }
-        #expect(try await two.reconcile(with: one) != nil)
+        #expect(try await peer.reconcile(with: server) != nil)
         let node = identity.certificate.node
-        let cuts = try one.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
-        let parts = Revocation.shares(of: cuts, reason: "", most: 2).map { share in
+        let cuts = try server.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
+        let parts = Revocation.parts(of: cuts, reason: "", countMax: 2).map { share in
             Revocation(
-                of: node, created: 1, reason: "", span: share.span, cuts: share.cuts,
+                of: node, created: 1, reason: "", span: share.span, cutoffs: share.cutoffs,
                 key: mesh.revoke, mesh: mesh.root.meshID)
         }
         #expect(parts.count == 3)
         let thief = try mesh.store(identity)
         try await thief.put(orders, "o/6", "fraud")
-        #expect(try await thief.reconcile(with: one) != nil)
-        for part in parts { try await one.take(part) }
-        for part in parts.reversed() { try await two.take(part) }
-        #expect(try await one.reconcile(with: two) != nil)
-        for store in [one, two] {
+        #expect(try await thief.reconcile(with: server) != nil)
+        for part in parts { try await server.addRevocation(part) }
+        for part in parts.reversed() { try await peer.addRevocation(part) }
+        #expect(try await server.reconcile(with: peer) != nil)
+        for store in [server, peer] {
             #expect(try store.reader.liveCount(in: orders) == 5)
             #expect(try store.text(orders, "o/6") == nil)
         }
-        #expect(try one.root(of: orders) == two.root(of: orders))
+        #expect(try server.root(of: orders) == peer.root(of: orders))
         // The inventories of all three documents were written.
-        #expect(try two.reader.liveCount(in: Inventory.scope(of: orders)) == 5)
+        #expect(try peer.reader.liveCount(in: Inventory.scope(of: orders)) == 5)
     }
 
     /// Each start begins a new log, and the second log supersedes all of the first.
     @Test func `restores what the server wrote before the theft`() async throws {
-        let one = try await store("a")
+        let server = try await store("a")
         let identity = mesh.identity("thief")
         for (day, price) in [(1, "honest"), (2, "stolen")] as [(UInt64, String)] {
             let thief = try mesh.store(identity, clock: { 1_700_000_000_000 + day * 86_400_000 })
             if day == 1 { #expect(try await thief.reconcile(with: centre) != nil) }
             try await thief.put(prices, "tea", price)
-            #expect(try await thief.reconcile(with: one) != nil)
+            #expect(try await thief.reconcile(with: server) != nil)
             thief.close()
         }
-        #expect(try one.values(prices, "tea") == ["stolen"])
+        #expect(try server.values(prices, "tea") == ["stolen"])
         let since = 1_700_000_000_000 + 2 * 86_400_000 as UInt64
         let node = identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try one.writer.revocations.planCutoffs(of: node, before: since).map(\.cut).filter
-            {
-                $0.through > 0
-            },
+            cutoffs: try server.writer.revocations.planCutoffs(of: node, before: since).map(\.cut)
+                .filter {
+                    $0.through > 0
+                },
             key: mesh.revoke, mesh: mesh.root.meshID)
-        try await one.take(document)
-        #expect(try one.values(prices, "tea") == ["honest"])
+        try await server.addRevocation(document)
+        #expect(try server.values(prices, "tea") == ["honest"])
     }
 
     @Test func `must exist before a peer's inventory is stored`() async throws {
-        let (one, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await store("a"), try await store("thief"))
         let list: [UInt8] = Array(repeating: 7, count: 60_000)
         let scope = Inventory.scope(of: prices)
         let write = Write(.put, Inventory.key(of: Inventory.name(of: list)), body: list)
         _ = try await thief.writer.write(WriteRequest(scope: scope, writes: [write]))
-        try one.reader.certificates.add(thief.reader.identity.certificate)
-        let outcomes = try await one.writer.ingest(thief.everything(of: scope))
-        #expect(outcomes.map(\.waits) == [.revocation])
-        #expect(try one.reader.liveCount(in: scope) == 0)
+        try server.reader.certificates.add(thief.reader.identity.certificate)
+        let outcomes = try await server.writer.ingest(thief.allCommits(of: scope))
+        #expect(outcomes.map(\.waitsFor) == [.revocation])
+        #expect(try server.reader.liveCount(in: scope) == 0)
     }
 
     @Test func `stores each inventory when several servers are revoked together`()
         async throws
     {
-        let one = try await store("a")
+        let server = try await store("a")
         let writers = ["x", "y"].map { PeerWriter(mesh.identity($0)) }
         for writer in writers {
-            try one.reader.certificates.add(writer.identity.certificate)
+            try server.reader.certificates.add(writer.identity.certificate)
             let record = try writer.record(writer.identity.certificate.ticket.node)
-            _ = try await one.take(writer.message(prices, [record]))
+            _ = try await server.receive(writer.message(prices, [record]))
         }
         let documents = try writers.map { writer in
             Revocation(
                 of: writer.author.node, created: 1, reason: "",
-                cuts: try one.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
-                    .map(
-                        \.cut),
+                cutoffs: try server.writer.revocations.planCutoffs(
+                    of: writer.author.node, before: nil
+                )
+                .map(
+                    \.cut),
                 key: mesh.revoke, mesh: mesh.root.meshID)
         }
-        for document in documents { try await one.take(document) }
-        #expect(try one.reader.liveCount(in: Inventory.scope(of: prices)) == 2)
+        for document in documents { try await server.addRevocation(document) }
+        #expect(try server.reader.liveCount(in: Inventory.scope(of: prices)) == 2)
     }
 
     /// After a fork, the author's later value is not known to supersede its earlier one.
     @Test func `keeps both values of a log that had already forked`() async throws {
-        let one = try await store("a")
+        let server = try await store("a")
         let identity = mesh.identity("copied")
-        try one.reader.certificates.add(identity.certificate)
+        try server.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = writer.commit(prices, [try writer.record("x")])
@@ -226,28 +228,29 @@ extension Store {
             prices, [try writer.record("k", "a")], first: 2, previous: id(first))
         let third = writer.commit(
             prices, [try writer.record("k", "b")], first: 3, previous: id(second))
-        _ = try await one.take(writer.run([first, second, third]))
-        #expect(try one.values(prices, "k") == ["b"])
+        _ = try await server.receive(writer.run([first, second, third]))
+        #expect(try server.values(prices, "k") == ["b"])
         // The lower hash wins a fork, so find a rival that loses.
-        var (rival, draw) = (second, 0)
+        var (rival, attempt) = (second, 0)
         while id(rival) <= id(second) {
             rival = writer.commit(
-                prices, [try writer.record("y", "\(draw)")], first: 2, previous: id(first))
-            draw += 1
+                prices, [try writer.record("y", "\(attempt)")], first: 2, previous: id(first))
+            attempt += 1
         }
-        #expect(try await one.take(writer.fill([rival])).isFork)
-        #expect(try one.values(prices, "k").sorted() == ["a", "b"])
+        #expect(try await server.receive(writer.fill([rival])).isFork)
+        #expect(try server.values(prices, "k").sorted() == ["a", "b"])
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try one.writer.revocations.planCutoffs(of: writer.author.node, before: nil).map(
-                \.cut),
+            cutoffs: try server.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
+                .map(
+                    \.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
-        try await one.take(document)
-        let late = try await store("b")
-        #expect(try await late.reconcile(with: one) != nil)
-        for store in [one, late] {
+        try await server.addRevocation(document)
+        let newcomer = try await store("b")
+        #expect(try await newcomer.reconcile(with: server) != nil)
+        for store in [server, newcomer] {
             #expect(try store.values(prices, "k").sorted() == ["a", "b"])
         }
-        #expect(try late.root(of: prices) == one.root(of: prices))
+        #expect(try newcomer.root(of: prices) == server.root(of: prices))
     }
 }

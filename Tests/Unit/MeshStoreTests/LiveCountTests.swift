@@ -24,8 +24,8 @@ private let prices = Scope("prices@site/s1")!
     }
 
     /// Runs SQL on the closed database, reopens the store, and returns its count of live records.
-    private func counted(after sql: String, write: Bool = false) async throws -> Int {
-        try mesh.rot(identity, sql)
+    private func liveCount(after sql: String, write: Bool = false) async throws -> Int {
+        try mesh.corrupt(identity, sql)
         let store = try mesh.store(identity)
         defer { store.close() }
         if write { try await store.put(prices, "one more", "v") }
@@ -33,29 +33,29 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test func `is read from a stored total, not recounted`() async throws {
-        #expect(try await counted(after: "DELETE FROM record WHERE key = 'k7'") == 20)
+        #expect(try await liveCount(after: "DELETE FROM record WHERE key = 'k7'") == 20)
     }
 
     @Test func `is recounted if the total is corrupt, and stored by the next write`()
         async throws
     {
-        let rot = "UPDATE meta SET value = zeroblob(16) WHERE name LIKE 'live %'"
-        #expect(try await counted(after: rot) == 20)
-        #expect(try await counted(after: rot, write: true) == 21)
+        let corruption = "UPDATE meta SET value = zeroblob(16) WHERE name LIKE 'live %'"
+        #expect(try await liveCount(after: corruption) == 20)
+        #expect(try await liveCount(after: corruption, write: true) == 21)
         #expect(
-            try await counted(after: "DELETE FROM record WHERE key = 'k7'") == 21,
+            try await liveCount(after: "DELETE FROM record WHERE key = 'k7'") == 21,
             "the stored total is used again")
     }
 
     @Test func `is recounted if the total is lost`() async throws {
-        #expect(try await counted(after: "DELETE FROM meta WHERE name LIKE 'live %'") == 20)
+        #expect(try await liveCount(after: "DELETE FROM meta WHERE name LIKE 'live %'") == 20)
     }
 
     @Test func `is unchanged when a new record replaces a corrupt row with its dot`()
         async throws
     {
         // Give a row the dot of the next write: sequence number 1 of the next author.
-        let count = try await counted(
+        let count = try await liveCount(
             after: """
                 UPDATE record SET author = (SELECT max(id) + 1 FROM author), sequence = 1
                 WHERE key = 'k3';

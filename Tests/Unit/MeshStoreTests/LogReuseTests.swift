@@ -19,7 +19,7 @@ extension RecoveringStore {
     private func recycled() async throws -> MenuServer {
         let server = try await MenuServer()
         try await server.write(.put, 0..<20, size: 40_000)
-        try server.store.reader.consult { _ in }
+        try server.store.reader.readDigests { _ in }
         try server.storage.idle(seconds: 60)
         return server
     }
@@ -31,7 +31,7 @@ extension RecoveringStore {
         let before: Int = calls.completedWrites
         for number in 100..<110 {
             try await server.write(.put, [number])
-            try server.store.reader.consult { _ in }
+            try server.store.reader.readDigests { _ in }
             try server.storage.maintain(isIdle: false)
             try server.storage.idle(seconds: 3)
         }
@@ -48,9 +48,9 @@ extension RecoveringStore {
         let (source, copy) = (server.mesh.path(server.identity), server.mesh.directory + "/copy")
         try FileManager.default.copyItem(atPath: source, toPath: copy)
         var log = try Data(contentsOf: URL(filePath: source + "-wal"))
-        let places = log.ranges(of: Data("paid in cash".utf8))
-        #expect(!places.isEmpty)
-        for place in places { log[place.lowerBound] ^= 1 }
+        let matches = log.ranges(of: Data("paid in cash".utf8))
+        #expect(!matches.isEmpty)
+        for match in matches { log[match.lowerBound] ^= 1 }
         try log.write(to: URL(filePath: copy + "-wal"))
         let reopened = try server.mesh.recovering(server.identity, at: copy) {
             Issue.record("\($0)")
@@ -87,7 +87,7 @@ extension RecoveringStore {
         for step in 0..<4 {
             try await server.write(.put, step * 10..<step * 10 + 30)
             roots.append(try server.store.root(of: server.scope))
-            #expect(try server.store.reader.scrubber.step(after: .beginning).found == 0)
+            #expect(try server.store.reader.scrubber.step(after: .beginning).corruptCount == 0)
         }
         #expect(Set(roots).count == 5)
         try server.restart()

@@ -21,71 +21,73 @@ private let prices = Scope("prices@site/s1")!
         centre = try await mesh.centre(["prices": .prices])
     }
 
-    private func filled(_ identity: DataDirectory.Identity) async throws -> Store {
+    private func syncedStore(_ identity: DataDirectory.Identity) async throws -> Store {
         let store = try mesh.store(identity)
         #expect(try await store.reconcile(with: centre) != nil)
         return store
     }
 
     @Test(arguments: [1, 2])
-    func `does not cost a server the records of its own lost commit`(place: UInt64) async throws {
+    func `does not cost a server the records of its own lost commit`(sequence: UInt64) async throws
+    {
         let identity = mesh.identity("till")
-        var till = try await filled(identity)
-        try await till.put(prices, "a", "only here")
-        try await till.put(prices, "b", "only here")
-        let memory = till.memory
-        till.close()
-        try mesh.rot(
+        var server = try await syncedStore(identity)
+        try await server.put(prices, "a", "only here")
+        try await server.put(prices, "b", "only here")
+        let memory = server.memory
+        server.close()
+        try mesh.corrupt(
             identity,
-            "DELETE FROM batch WHERE first = \(place) AND scope = (SELECT id FROM scope WHERE name = 'prices@site/s1')"
+            "DELETE FROM batch WHERE first = \(sequence) AND scope = (SELECT id FROM scope WHERE name = 'prices@site/s1')"
         )
-        till = try mesh.store(identity, memory: memory)
-        let copy = PeerWriter(identity, life: memory.life.value)
+        server = try mesh.store(identity, memory: memory)
+        let clone = PeerWriter(identity, generation: memory.generation.value)
         // The hashes decide the fork, so try several rivals.
-        for draw in 0..<4 {
-            let record = try copy.record("x", "from a copy \(draw)")
-            _ = try await till.take(
-                copy.fill([copy.commit(prices, [record], first: place)]))
+        for attempt in 0..<4 {
+            let record = try clone.record("x", "from a copy \(attempt)")
+            _ = try await server.receive(
+                clone.fill([clone.commit(prices, [record], first: sequence)]))
         }
-        for key in ["a", "b"] { #expect(try till.values(prices, key) == ["only here"]) }
-        try till.scrubAll()
-        #expect(try await till.reconcile(with: centre) != nil)
+        for key in ["a", "b"] { #expect(try server.values(prices, key) == ["only here"]) }
+        try server.scrubAll()
+        #expect(try await server.reconcile(with: centre) != nil)
         for key in ["a", "b"] { #expect(try centre.values(prices, key) == ["only here"]) }
     }
 
     @Test func `converges although the losing commit ended the log and was trimmed`()
         async throws
     {
-        let (liar, reader) = (
+        let (forker, reader) = (
             PeerWriter(mesh.identity("liar")), PeerWriter(mesh.identity("reader"))
         )
         let identities = [mesh.identity("one"), mesh.identity("other")]
         var stores: [Store] = []
-        for identity in identities { stores.append(try await filled(identity)) }
-        let start = liar.commit(prices, try (1...6).map { try liar.record("s/\($0)") })
-        let end = liar.commit(prices, [try liar.record("k"), try liar.record("l")], first: 8)
-        var middle = liar.commit(prices, [try liar.record("m"), try liar.record("n")], first: 7)
-        var draw = 0
+        for identity in identities { stores.append(try await syncedStore(identity)) }
+        let start = forker.commit(prices, try (1...6).map { try forker.record("s/\($0)") })
+        let end = forker.commit(prices, [try forker.record("k"), try forker.record("l")], first: 8)
+        var middle = forker.commit(
+            prices, [try forker.record("m"), try forker.record("n")], first: 7)
+        var attempt = 0
         let meshID = mesh.root.meshID
         while end.header.id(in: meshID) < middle.header.id(in: meshID) {
-            draw += 1
-            middle = liar.commit(
-                prices, [try liar.record("m", "\(draw)"), try liar.record("n")], first: 7)
+            attempt += 1
+            middle = forker.commit(
+                prices, [try forker.record("m", "\(attempt)"), try forker.record("n")], first: 7)
         }
         for store in stores {
-            for one in [liar, reader] {
-                try store.reader.certificates.add(one.identity.certificate)
+            for peer in [forker, reader] {
+                try store.reader.certificates.add(peer.identity.certificate)
             }
-            _ = try await store.take(liar.run([start]))
+            _ = try await store.receive(forker.run([start]))
         }
-        _ = try await stores[0].take(liar.run([end], after: 6))
-        let newer = try ["k", "l"].map { try reader.record($0, "newer", seen: [liar.dot(9)]) }
-        _ = try await stores[0].take(reader.message(prices, newer))
-        _ = try await stores[1].take(liar.run([middle], after: 6))
+        _ = try await stores[0].receive(forker.run([end], after: 6))
+        let newer = try ["k", "l"].map { try reader.record($0, "newer", seen: [forker.dot(9)]) }
+        _ = try await stores[0].receive(reader.message(prices, newer))
+        _ = try await stores[1].receive(forker.run([middle], after: 6))
         // Delete the superseded rows, as trimming would.
         stores[0].close()
-        try mesh.rot(identities[0], "DELETE FROM batch WHERE first = 8")
-        try mesh.rot(identities[0], "DELETE FROM record WHERE sequence IN (8, 9)")
+        try mesh.corrupt(identities[0], "DELETE FROM batch WHERE first = 8")
+        try mesh.corrupt(identities[0], "DELETE FROM record WHERE sequence IN (8, 9)")
         stores[0] = try mesh.store(identities[0])
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         #expect(try stores[0].root(of: prices) == stores[1].root(of: prices))

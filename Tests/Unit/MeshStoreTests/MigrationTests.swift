@@ -47,14 +47,14 @@ import Testing
     private func expectRecords(in store: Store) throws {
         try store.scrubAll()
         for index in 0..<20 { #expect(try store.text(menu, "k\(index)") == "value \(index)") }
-        #expect(store.reader.statistics.counts.damaged == 0)
+        #expect(store.reader.statistics.counts.corrupt == 0)
     }
 
     @Test func `steps run once, in order, and keep checksums valid`() throws {
         for count in [1, 3, 3] {
             let store = try open(Array(Self.migrations.prefix(count)))
             try expectRecords(in: store)
-            #expect(store.reader.pages?.rottenPageCount == 0)
+            #expect(store.reader.pages?.corruptPageCount == 0)
             store.close()
         }
         #expect(throws: StoreError.newerSchema(found: 16, known: 13)) { try open([]) }

@@ -12,13 +12,13 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try SQLiteNotes(path: file.path).keep(.deposit, [1], value: [2])
+        try SQLiteNotes(path: file.path).put(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
         // Byte 18 of SQLite's header is the file format's write version.
         bytes[18] ^= 8
         try bytes.write(to: file)
         let notes = try SQLiteNotes(path: file.path)
-        try notes.keep(.deposit, [3], value: [4])
+        try notes.put(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
     }
 
@@ -26,12 +26,12 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try SQLiteNotes(path: file.path).keep(.deposit, [1], value: [2])
+        try SQLiteNotes(path: file.path).put(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
         bytes.resetBytes(in: 4096..<4608)
         try bytes.write(to: file)
         let notes = try SQLiteNotes(path: file.path)
-        try notes.keep(.deposit, [3], value: [4])
+        try notes.put(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[4]])
         #expect(try Data(contentsOf: URL(fileURLWithPath: file.path + "-damaged")) == bytes)
     }
@@ -41,8 +41,8 @@ import Testing
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
         let old = try SQLiteNotes(path: file.path)
-        try old.keep(.address, (0..<200).map { ([$0], [UInt8](repeating: $0, count: 200)) })
-        try old.keep(.deposit, [1], value: [2])
+        try old.put(.address, (0..<200).map { ([$0], [UInt8](repeating: $0, count: 200)) })
+        try old.put(.deposit, [1], value: [2])
         old.close()
         var bytes = try Data(contentsOf: file)
         let page = try #require(bytes.range(of: Data(repeating: 100, count: 200))).lowerBound / 4096
@@ -76,19 +76,19 @@ import Testing
             atPath: path + "-new/obstacle", withIntermediateDirectories: true)
         let notes = try SQLiteNotes(path: path)
         #expect(try notes.all(.deposit).isEmpty && notes.replacementFailure != nil)
-        #expect(throws: StoreError.self) { try notes.keep(.deposit, [1], value: [2]) }
+        #expect(throws: StoreError.self) { try notes.put(.deposit, [1], value: [2]) }
     }
 
     @Test func `finish a replacement that a power cut interrupted`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
-        try SQLiteNotes(path: mesh.directory + "/notes-new").keep(.deposit, [1], value: [2])
+        try SQLiteNotes(path: mesh.directory + "/notes-new").put(.deposit, [1], value: [2])
         #expect(try SQLiteNotes(path: mesh.directory + "/notes").all(.deposit).count == 1)
     }
 
     @Test func `list more than 100,000 of a kind`() throws {
         let notes = try SQLiteNotes(path: ":memory:")
-        try notes.keep(.delivered, (0...100_000).map { (Array("\($0)".utf8), [1]) })
+        try notes.put(.delivered, (0...100_000).map { (Array("\($0)".utf8), [1]) })
         #expect(try notes.all(.delivered).count == 100_001)
     }
 
@@ -99,7 +99,7 @@ import Testing
         let logs = (1...3).map {
             LogName(
                 scope: Scope("orders@site/s1")!,
-                author: Author(node: store.reader.author.node, life: Life($0)))
+                author: Author(node: store.reader.author.node, generation: WriterGeneration($0)))
         }
         try store.reader.deliveries.save([logs[0]: 1, logs[1]: 2, logs[2]: 3])
         try store.reader.deliveries.remove([logs[0], logs[2]])

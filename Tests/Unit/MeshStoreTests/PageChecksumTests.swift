@@ -27,11 +27,11 @@ import Testing
     }
 
     @Test func `a read fails rather than hide or alter a record`() throws {
-        let whole = try Data(contentsOf: URL(filePath: path))
-        let copies = ["k7", "k64", "k148"].flatMap { whole.ranges(of: Data($0.utf8)) }
+        let intact = try Data(contentsOf: URL(filePath: path))
+        let copies = ["k7", "k64", "k148"].flatMap { intact.ranges(of: Data($0.utf8)) }
         var failures = 0
         for copy in copies {
-            var bytes = whole
+            var bytes = intact
             bytes[copy.upperBound - 1] ^= 8
             try bytes.write(to: URL(filePath: path))
             // Opening reads some pages too.
@@ -42,7 +42,7 @@ import Testing
                     let text = try store.text(menu, "k\(key)")
                     #expect(text == "value \(key)")
                 } catch {
-                    #expect(store.reader.pages?.rottenPageCount ?? 0 > 0)
+                    #expect(store.reader.pages?.corruptPageCount ?? 0 > 0)
                     failures += 1
                 }
             }

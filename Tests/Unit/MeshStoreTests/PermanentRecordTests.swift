@@ -32,7 +32,7 @@ import Testing
     private func revoke(_ server: Store, at store: Store) async throws {
         let certificate = server.reader.identity.certificate
         let revocation = Revocation(
-            of: certificate.node, created: 1_700_000_000_000, reason: "stolen", cuts: [],
+            of: certificate.node, created: 1_700_000_000_000, reason: "stolen", cutoffs: [],
             serials: [certificate.ticket.serial], key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
@@ -42,7 +42,7 @@ import Testing
     private func republish(_ republisher: Republisher, _ store: Store, atSecond second: Int64 = 0) {
         while let pass = republisher.nextPass(now: Instant(nanoseconds: second * 1_000_000_000)) {
             pass()
-            store.writer.settle()
+            store.writer.waitUntilIdle()
         }
     }
 
@@ -53,7 +53,7 @@ import Testing
     private func erasure(of scope: Scope, by key: SigningKey) throws -> PermanentRecord {
         let target = Erasure.Target(key: try RecordKey("k"), in: scope, mesh: mesh.root.meshID)
         let erasure = try Erasure(
-            of: [target], in: scope, before: 1, places: .empty, key: key, mesh: mesh.root.meshID)
+            of: [target], in: scope, before: 1, cutoffs: .empty, key: key, mesh: mesh.root.meshID)
         let name = KeyName(scope: Erasure.scope(for: scope), key: erasure.key)
         return try #require(PermanentRecord(name, body: erasure.encoded))
     }
@@ -163,12 +163,12 @@ import Testing
         defer { for centre in centres { centre.close() } }
         let (first, second, successor) = (centres[0], centres[1], centres[2])
         let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
-        var witness = try mesh.store(identity)
+        var siteServer = try mesh.store(identity)
         for centre in centres { try centre.reader.certificates.add(identity.certificate) }
         try await write(pos.key, pos.encoded, in: tokens, at: first)
         try await write(pos.revocationKey, in: tokens, at: first)
         republish(Republisher(writer: first.writer), first)
-        for peer in [second, witness] {
+        for peer in [second, siteServer] {
             _ = try await peer.reconcile(with: first)
             let (position, republisher) = (
                 peer.reader.lastPosition, Republisher(writer: peer.writer)
@@ -176,16 +176,16 @@ import Testing
             for time: Int64 in [0, 10] { republish(republisher, peer, atSecond: time) }
             #expect(peer.reader.lastPosition == position)
         }
-        for peer in [witness, successor] { try await revoke(first, at: peer) }
-        #expect(try copies(at: witness, site: "s2") == 0)
-        witness.close()
+        for peer in [siteServer, successor] { try await revoke(first, at: peer) }
+        #expect(try copies(at: siteServer, site: "s2") == 0)
+        siteServer.close()
 
-        witness = try mesh.store(identity)
-        defer { witness.close() }
-        witness.reader.permanent.recover()
-        let republisher = Republisher(writer: witness.writer)
-        for time: Int64 in [0, 10] { republish(republisher, witness, atSecond: time) }
-        _ = try await successor.reconcile(with: witness)
+        siteServer = try mesh.store(identity)
+        defer { siteServer.close() }
+        siteServer.reader.permanent.recover()
+        let republisher = Republisher(writer: siteServer.writer)
+        for time: Int64 in [0, 10] { republish(republisher, siteServer, atSecond: time) }
+        _ = try await successor.reconcile(with: siteServer)
         let atSuccessor = Republisher(writer: successor.writer)
         republish(atSuccessor, successor)
         #expect(try successor.text(tokens, pos.revocationKey) == nil)
@@ -211,10 +211,10 @@ import Testing
             _ = set.insert(entry, isSaved: true)
         }
         var extra = PermanentSet.Entry(record: copy.record, arrival: nil)
-        #expect(set.hasRoom(for: extra, isCentral: false))
+        #expect(set.hasCapacity(for: extra, isCentral: false))
         extra.endorsement = copy.endorsement
-        #expect(!set.hasRoom(for: extra, isCentral: false))
-        #expect(set.hasRoom(for: extra, isCentral: true))
+        #expect(!set.hasCapacity(for: extra, isCentral: false))
+        #expect(set.hasCapacity(for: extra, isCentral: true))
     }
 
     @Test func `are republished without rereading certificates until a server is added`()
@@ -233,12 +233,12 @@ import Testing
         let republisher = Republisher(writer: centre.writer)
         func copiesAfterPass() throws -> [Int] {
             republisher.nextPass(now: Instant(nanoseconds: 0))?()
-            centre.writer.settle()
+            centre.writer.waitUntilIdle()
             return try ["a", "b", "c"].map { try copies(at: centre, site: $0) }
         }
         #expect(try copiesAfterPass() == [64, 0, 0])
         // Only a new read of the table would find this certificate.
-        try centre.reader.records.keep(mesh.identity("b", site: "b").certificate)
+        try centre.reader.records.save(mesh.identity("b", site: "b").certificate)
         #expect(try copiesAfterPass() == [128, 0, 0])
         try centre.reader.certificates.add(mesh.identity("c", site: "c").certificate)
         #expect(try copiesAfterPass() == [130, 2, 2])

@@ -15,7 +15,8 @@ import Testing
         let (mesh, scope) = (try TestMesh(), Scope("prices@site/s1")!)
         let store = try await mesh.centre(["prices": .prices])
         let ended = Author(
-            node: store.reader.author.node, life: Life(store.reader.author.life.value ^ 1))
+            node: store.reader.author.node,
+            generation: WriterGeneration(store.reader.author.generation.value ^ 1))
         let put = Write(.put, try RecordKey("a"), contentType: "text/plain", body: [0x31])
         func write(by author: Author) async throws -> Dot? {
             var request = WriteRequest(scope: scope, writes: [put], idempotency: ("k", .zero))

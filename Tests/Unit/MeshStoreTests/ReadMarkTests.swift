@@ -27,7 +27,7 @@ import Testing
         for number in 0..<8 {
             let newest = try #require(try marks().max())
             try await store.put(menu, "k\(number)", "value")
-            store.writer.settle()
+            store.writer.waitUntilIdle()
             let after = try marks()
             #expect(after.contains(newest))
             #expect(after.contains { $0 > newest })

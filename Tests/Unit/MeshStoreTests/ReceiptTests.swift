@@ -11,23 +11,24 @@ import Testing
 @Suite struct `Encoded write receipts` {
     private func author(_ number: UInt8) throws -> Author {
         Author(
-            node: try #require(NodeID([UInt8](repeating: number, count: 32))), life: Life(7))
+            node: try #require(NodeID([UInt8](repeating: number, count: 32))),
+            generation: WriterGeneration(7))
     }
 
-    private func receipt(_ author: Author, _ place: UInt64, isNew: Bool = true) -> Receipt {
-        let dot = Dot(author: author, sequence: place)
+    private func receipt(_ author: Author, _ sequence: UInt64, isNew: Bool = true) -> Receipt {
+        let dot = Dot(author: author, sequence: sequence)
         return Receipt(dot: dot, live: [dot], isNew: isNew)
     }
 
     @Test func `round-trip in a mixed list`() throws {
         let (one, other) = (try author(1), try author(2))
-        let split = Receipt(
+        let withSiblings = Receipt(
             dot: Dot(author: one, sequence: 9),
             live: [Dot(author: one, sequence: 9), Dot(author: other, sequence: 3)], isNew: false)
         let none = Receipt(dot: nil, live: [], isNew: false)
         let all = [
             receipt(one, 1), receipt(one, 2), receipt(one, 3, isNew: false), receipt(one, 5),
-            receipt(other, 6), split, none, receipt(one, 10), receipt(one, 11),
+            receipt(other, 6), withSiblings, none, receipt(one, 10), receipt(one, 11),
         ]
         for count in 0...all.count {
             let some = Array(all.prefix(count))
@@ -38,11 +39,13 @@ import Testing
     @Test func `decode from the older format without run-length encoding`() throws {
         let author = try author(1)
         let node = [UInt8](repeating: 1, count: 32)
-        let place: [UInt8] = node + [7, 0, 0, 0, 0, 0, 0, 0] + [5, 0, 0, 0, 0, 0, 0, 0]
+        let encodedDot: [UInt8] = node + [7, 0, 0, 0, 0, 0, 0, 0] + [5, 0, 0, 0, 0, 0, 0, 0]
         #expect(
-            try StoredReceipts.decode([3, 1] + place + place).receipts == [receipt(author, 5)])
+            try StoredReceipts.decode([3, 1] + encodedDot + encodedDot).receipts == [
+                receipt(author, 5)
+            ])
         #expect(
-            try StoredReceipts.decode([2, 1] + place + place).receipts
+            try StoredReceipts.decode([2, 1] + encodedDot + encodedDot).receipts
                 == [receipt(author, 5, isNew: false)])
     }
 
@@ -50,7 +53,7 @@ import Testing
         let receipts = [receipt(try author(1), 5)]
         let trace = RequestTrace(
             fingerprint: RequestFingerprint(bits: 7), origin: HybridTime(9),
-            marks: [Dot(author: try author(2), sequence: 3)])
+            anchors: [Dot(author: try author(2), sequence: 3)])
         let decoded = try StoredReceipts.decode(StoredReceipts.encode(receipts, trace: trace))
         #expect(decoded.receipts == receipts && decoded.trace == trace)
     }
@@ -66,9 +69,9 @@ import Testing
     {
         let bytes = StoredReceipts.encode([receipt(try author(1), 5), receipt(try author(1), 6)])
         for bit in 0..<bytes.count * 8 {
-            var rotten = bytes
-            rotten[bit / 8] ^= 1 << (bit % 8)
-            #expect((try? StoredReceipts.decode(rotten))?.receipts.count ?? 0 <= 1024)
+            var corrupt = bytes
+            corrupt[bit / 8] ^= 1 << (bit % 8)
+            #expect((try? StoredReceipts.decode(corrupt))?.receipts.count ?? 0 <= 1024)
         }
         #expect(throws: WireError.self) { try StoredReceipts.decode(Array(bytes.dropLast())) }
     }

@@ -14,14 +14,16 @@ import Testing
 private let menu = Scope("menu@all")!
 private let orders = Scope("orders@site/s1")!
 private let prices = Scope("prices@site/s1")!
-private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
+private let policies: [String: NamespacePolicy] = [
+    "menu": .menu, "orders": .orders, "prices": .prices,
+]
 
 @Suite struct `Anti-entropy between stores` {
     @Test func `converges in two rounds after concurrent overwrites`()
         async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let (one, two) = (try mesh.store(mesh.identity("a")), try mesh.store(mesh.identity("b")))
         for store in [one, two] { #expect(try await store.reconcile(with: centre) != nil) }
         for index in 0..<100 { try await one.put(prices, "p/\(index)", "1") }
@@ -48,7 +50,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `takes one small round trip when they are in sync`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let site = try mesh.store(mesh.identity("a"))
         for index in 0..<20 { try await centre.put(menu, "k\(index)", "v") }
         #expect(try await site.reconcile(with: centre) != nil)
@@ -59,7 +61,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `does not resurrect a key that was deleted while one was offline`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let site = try mesh.store(mesh.identity("a"))
         try await centre.put(menu, "soup", "hot")
         #expect(try await site.reconcile(with: centre) != nil)
@@ -75,7 +77,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test(.enabled(if: runsSlowTests))
     func `repairs scattered corrupt records on both sides`() async throws {
         let mesh = try TestMesh()
-        var centre = try await mesh.centre(all)
+        var centre = try await mesh.centre(policies)
         let identity = mesh.identity("a")
         var site = try mesh.store(identity)
         let writes = try (0..<900).map { Write(.put, try RecordKey("k/\($0)"), body: [1, 2, 3]) }
@@ -86,11 +88,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         #expect(try site.root(of: menu) == root)
         var generator = SeededGenerator(seed: 4)
         let lost = (0..<60).map { _ in "\(generator.next() % 1600 + 1)" }
-        for (store, places) in [(site, lost.prefix(40)), (centre, lost.suffix(20))] {
+        for (store, sequences) in [(site, lost.prefix(40)), (centre, lost.suffix(20))] {
             store.close()
-            try mesh.rot(
+            try mesh.corrupt(
                 store.reader.identity,
-                "UPDATE record SET bytes = x'00' WHERE key LIKE 'k/%' AND sequence IN (\(places.joined(separator: ",")))"
+                "UPDATE record SET bytes = x'00' WHERE key LIKE 'k/%' AND sequence IN (\(sequences.joined(separator: ",")))"
             )
         }
         (site, centre) = (try mesh.store(identity), try mesh.store(centre.reader.identity))
@@ -105,15 +107,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `computes the same digest for any order of arrival`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         for part in 0..<3 {
             let writes = try (0..<1000).map { Write(.put, try RecordKey("k/\(part)/\($0)")) }
             _ = try await centre.writer.write(WriteRequest(scope: menu, writes: writes))
         }
         let site = try mesh.store(mesh.identity("a"))
         try site.reader.certificates.add(centre.reader.identity.certificate)
-        _ = try await site.writer.ingest(try centre.everything(of: NamespacePolicy.scope))
-        let run = try #require(try centre.everything(of: menu).first)
+        _ = try await site.writer.ingest(try centre.allCommits(of: NamespacePolicy.scope))
+        let run = try #require(try centre.allCommits(of: menu).first)
         #expect(run.commits.count == 3)
         // Deliver the commits in reverse and then again, and compute the digest after each.
         for index in [2, 1, 0, 2, 1, 2] {
@@ -131,20 +133,20 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `keeps a value until the record that supersedes it arrives`() async throws {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let site = try mesh.store(mesh.identity("a"))
         try await centre.put(menu, "k", "old")
         #expect(try await site.reconcile(with: centre) != nil)
         try await centre.put(menu, "k", "new")
         // The site receives the log's last header without the superseding record.
-        let message = try #require(try centre.everything(of: menu).last)
+        let message = try #require(try centre.allCommits(of: menu).last)
         let last = try #require(message.commits.last)
-        let hollow = Commit(
+        let headerOnly = Commit(
             header: last.header, signature: last.signature, proof: CommitProof(noneOf: last.header),
             records: [])
         let outcome = try await site.writer.ingest([
             CommitsMessage(
-                scope: menu, author: message.author, after: 1, through: 2, commits: [hollow])
+                scope: menu, author: message.author, after: 1, through: 2, commits: [headerOnly])
         ])
         #expect(outcome[0].refusal == nil)
         #expect(try site.text(menu, "k") == "old")
@@ -156,7 +158,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `converges after random writes, deletions and syncs`() async throws {
         for seed in 1...6 {
             let mesh = try TestMesh()
-            let centre = try await mesh.centre(all)
+            let centre = try await mesh.centre(policies)
             let stores = [
                 try mesh.store(mesh.identity("a")), try mesh.store(mesh.identity("b")), centre,
             ]

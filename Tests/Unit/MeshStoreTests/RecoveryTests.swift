@@ -125,7 +125,7 @@ import Testing
         let running = try mesh.recovering(identity)
         defer { running.store.close() }
         try await running.store.put(menu, "last", "order")
-        running.store.writer.settle()
+        running.store.writer.waitUntilIdle()
         try running.idle(seconds: isCheckpointed ? 900 : 1)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")

@@ -32,7 +32,7 @@ import Testing
         identity = store.reader.identity
         try await store.put(menu, "soup", "hot")
         store.close()
-        try mesh.rot(identity, Self.workload)
+        try mesh.corrupt(identity, Self.workload)
     }
 
     private func residueCount() throws -> Int {
@@ -58,7 +58,7 @@ import Testing
     }
 
     private func expectIntact() throws {
-        try mesh.rot(
+        try mesh.corrupt(
             identity,
             """
             CREATE TEMP TABLE result(ok CHECK(ok));
@@ -90,7 +90,7 @@ import Testing
             for sector in stride(from: torn % 2 * 512, to: 4096, by: 1024) {
                 bytes[start + sector..<start + sector + 512] = cleared[sector..<sector + 512]
             }
-            let sum = PageGap.interimSum(ofCleared: cleared, number: start / 4096 + 1)
+            let sum = PageGap.interimChecksum(ofCleared: cleared, number: start / 4096 + 1)
             withUnsafeBytes(of: sum.littleEndian) {
                 bytes.replaceSubrange(start + 4088..<start + 4096, with: $0)
             }
@@ -107,7 +107,7 @@ import Testing
         let swept = try Data(contentsOf: URL(filePath: path))
         for number in 1...swept.count / 4096 {
             let page = Array(swept[(number - 1) * 4096..<number * 4096])
-            #expect(!PageGap.hasInterimSum(page, number: number))
+            #expect(!PageGap.hasInterimChecksum(page, number: number))
         }
     }
 

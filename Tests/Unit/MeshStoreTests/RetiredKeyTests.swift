@@ -17,7 +17,7 @@ private let prices = Scope("prices@site/s1")!
     private let mesh: TestMesh
     private let centre: DataDirectory.Identity
     private let honest: DataDirectory.Identity
-    private let minted: DataDirectory.Identity
+    private let rogue: DataDirectory.Identity
     private let witness: DataDirectory.Identity
 
     /// Creates an honest server, one enrolled with a stolen key, and a witness with both's records.
@@ -25,11 +25,11 @@ private let prices = Scope("prices@site/s1")!
         mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])
         self.centre = centre.reader.identity
-        (honest, minted, witness) = (
+        (honest, rogue, witness) = (
             mesh.identity("honest"), mesh.identity("minted"), mesh.identity("witness")
         )
         let (one, two, three) = (
-            try mesh.store(honest), try mesh.store(minted), try mesh.store(witness)
+            try mesh.store(honest), try mesh.store(rogue), try mesh.store(witness)
         )
         for store in [one, two, three] { #expect(try await store.reconcile(with: centre) != nil) }
         try await one.put(prices, "soup", "4")
@@ -50,20 +50,20 @@ private let prices = Scope("prices@site/s1")!
             DataDirectory.Identity(
                 root: root,
                 certificate: try Certificate(
-                    decoding: identity.certificate.encoded, root: root, mayLack: .goodKey),
+                    decoding: identity.certificate.encoded, root: root, waiving: .trustedKey),
                 nodeKey: identity.nodeKey, linkKey: identity.linkKey, secrets: identity.secrets,
                 seeds: []))
         try store.writer.revocations.applyRootDocument()
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         return store
     }
 
     /// A root document with a new enrolment key, which allowlists the centre and the given servers.
-    private func root(listing stay: [DataDirectory.Identity]) throws -> RootDocument {
+    private func root(listing allowed: [DataDirectory.Identity]) throws -> RootDocument {
         try mesh.rotated(
             enrol: [TestMesh.key(90, 1)],
-            honours: ([centre] + stay).map {
-                Honours.name(of: $0.certificate.ticket.body, for: .ticket)
+            allowlist: ([centre] + allowed).map {
+                Allowlist.entry(of: $0.certificate.ticket.body, for: .ticket)
             })
     }
 
@@ -74,43 +74,43 @@ private let prices = Scope("prices@site/s1")!
         let store = try restarted(witness, by: root)
         #expect(try store.text(prices, "soup") == "4")
         #expect(try store.text(prices, "tea") == nil)
-        #expect(store.reader.revoked.contains(minted.certificate.node))
+        #expect(store.reader.revoked.contains(rogue.certificate.node))
         #expect(!store.reader.revoked.contains(honest.certificate.node))
         // The result survives a restart.
         store.close()
         let again = try restarted(witness, by: root)
         #expect(try again.text(prices, "soup") == "4")
-        #expect(again.reader.revoked.contains(minted.certificate.node))
+        #expect(again.reader.revoked.contains(rogue.certificate.node))
     }
 
     @Test func `refuses further records of unlisted servers`() async throws {
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
-        let thief = try mesh.store(minted)
-        let outcomes = try await store.writer.ingest(try thief.everything(of: prices))
+        let thief = try mesh.store(rogue)
+        let outcomes = try await store.writer.ingest(try thief.allCommits(of: prices))
         #expect(!outcomes.isEmpty)
         #expect(try store.text(prices, "tea") == nil)
         #expect(throws: TrustError.retiredEnrolKey) {
-            try Certificate(decoding: minted.certificate.encoded, root: root)
+            try Certificate(decoding: rogue.certificate.encoded, root: root)
         }
     }
 
     @Test func `removes no server while the allowlist is missing`() throws {
-        let whole = try root(listing: [honest, witness])
-        let store = try restarted(witness, by: try RootDocument(decoding: whole.encoded))
+        let withAllowlist = try root(listing: [honest, witness])
+        let store = try restarted(witness, by: try RootDocument(decoding: withAllowlist.encoded))
         #expect(try store.text(prices, "soup") == "0")
         #expect(!store.reader.revoked.contains(honest.certificate.node))
-        #expect(!store.reader.revoked.contains(minted.certificate.node))
+        #expect(!store.reader.revoked.contains(rogue.certificate.node))
         store.close()
-        let again = try restarted(witness, by: whole)
+        let again = try restarted(witness, by: withAllowlist)
         #expect(try again.text(prices, "soup") == "4")
     }
 
     @Test func `does not remove a server because its certificate is corrupt`() throws {
-        let all = [honest, minted, witness]
+        let all = [honest, rogue, witness]
         let node = honest.certificate.node
         // Corrupt the ticket's serial number, which the enrolment key has signed.
-        try mesh.rot(
+        try mesh.corrupt(
             witness,
             """
             UPDATE certificate SET bytes = CAST(substr(bytes, 1, 110) || x'ff' || substr(bytes, 112)
@@ -119,7 +119,9 @@ private let prices = Scope("prices@site/s1")!
         let store = try restarted(witness, by: try root(listing: all))
         #expect(!store.reader.revoked.contains(node))
         #expect(
-            try store.reader.consult { try $0.logs(of: prices) }.contains { $0.author.node == node }
+            try store.reader.readDigests { try $0.logs(of: prices) }.contains {
+                $0.author.node == node
+            }
         )
     }
 
@@ -128,9 +130,9 @@ private let prices = Scope("prices@site/s1")!
     {
         let third: NodeID = TestMesh.bytes(5, 5)
         let revocation = Revocation(
-            of: third, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: third, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
-        let (thief, other) = (try mesh.store(minted), try mesh.store(witness))
+        let (thief, other) = (try mesh.store(rogue), try mesh.store(witness))
         _ = try await withCheckedThrowingContinuation { continuation in
             thief.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
@@ -139,7 +141,7 @@ private let prices = Scope("prices@site/s1")!
         other.close()
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
-        let authors = try store.reader.consult { try $0.logs(of: Revocation.scope) }.map(
+        let authors = try store.reader.readDigests { try $0.logs(of: Revocation.scope) }.map(
             \.author.node)
         #expect(authors == [witness.certificate.node])
         let fresh = try restarted(honest, by: root)
@@ -148,7 +150,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test func `keeps all records of allowlisted servers`() throws {
-        let store = try restarted(witness, by: try root(listing: [honest, minted, witness]))
+        let store = try restarted(witness, by: try root(listing: [honest, rogue, witness]))
         #expect(try store.text(prices, "soup") == "0")
         #expect(try store.text(prices, "tea") == "0")
     }
@@ -164,9 +166,9 @@ private let prices = Scope("prices@site/s1")!
         let later = try unlisted.next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
             enrol: unlisted.enrolKeys, revoke: unlisted.revokeKeys,
-            honours: Honours(
+            allowlist: Allowlist(
                 [centre, honest, witness].map {
-                    Honours.name(of: $0.certificate.ticket.body, for: .ticket)
+                    Allowlist.entry(of: $0.certificate.ticket.body, for: .ticket)
                 }), signers: mesh.roots)
         let again = try restarted(honest, by: later)
         try await again.put(prices, "cake", "3")
@@ -176,7 +178,7 @@ private let prices = Scope("prices@site/s1")!
     @Test func `readmits a server that was revoked with a retired key`() async throws {
         let revocation = Revocation(
             of: honest.certificate.node, created: 1, reason: "by a thief of the revoke key",
-            cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
+            cutoffs: [], key: mesh.revoke, mesh: mesh.root.meshID)
         let before = try mesh.store(witness)
         let isNew = try await withCheckedThrowingContinuation { continuation in
             before.writer.revocations.add(revocation) { continuation.resume(with: $0) }

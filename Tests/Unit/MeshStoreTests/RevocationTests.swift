@@ -13,7 +13,7 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
-private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
+private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
 
 @Suite struct `A revocation in the store` {
     private let mesh: TestMesh
@@ -21,7 +21,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
     init() async throws {
         mesh = try TestMesh()
-        centre = try await mesh.centre(all)
+        centre = try await mesh.centre(policies)
     }
 
     private func store(_ name: String) async throws -> Store {
@@ -37,7 +37,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let node = store.reader.identity.certificate.node
         return Revocation(
             of: node, created: 1_700_000_000_000, reason: reason,
-            cuts: try witness.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut),
+            cutoffs: try witness.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut),
             key: mesh.revoke,
             mesh: mesh.root.meshID)
     }
@@ -53,9 +53,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let site = try await store("a")
         let node: NodeID = TestMesh.bytes(5, 5)
         let forged = Revocation(
-            of: node, created: 1, reason: "", cuts: [], key: mesh.enrol, mesh: mesh.root.meshID)
+            of: node, created: 1, reason: "", cutoffs: [], key: mesh.enrol, mesh: mesh.root.meshID)
         let good = Revocation(
-            of: node, created: 1, reason: "", cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
+            of: node, created: 1, reason: "", cutoffs: [], key: mesh.revoke, mesh: mesh.root.meshID)
         await #expect(throws: StoreError.self) { try await revoke(forged, at: site) }
         let elsewhere = Write(.put, try RecordKey("somebody/else"), body: good.encoded)
         await #expect(throws: StoreError.self) {
@@ -71,37 +71,37 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @Test func `removes the records past the cutoff, and restores what they superseded`()
         async throws
     {
-        let (one, two, thief) = (
+        let (server, peer, thief) = (
             try await store("a"), try await store("b"), try await store("thief")
         )
-        try await one.put(prices, "soup", "4")
+        try await server.put(prices, "soup", "4")
         try await thief.put(prices, "tea", "2")
-        #expect(try await thief.reconcile(with: one) != nil)
-        #expect(try await two.reconcile(with: one) != nil)
-        let cut = try revocation(of: thief, asKnownTo: two)
+        #expect(try await thief.reconcile(with: server) != nil)
+        #expect(try await peer.reconcile(with: server) != nil)
+        let document = try revocation(of: thief, asKnownTo: peer)
         try await thief.put(prices, "soup", "0")
         try await thief.put(prices, "tea", "0")
         try await thief.put(orders, "o/1", "fraud")
-        #expect(try await thief.reconcile(with: one) != nil)
-        #expect(try await thief.reconcile(with: two) != nil)
-        #expect(try one.text(prices, "soup") == "0")
-        #expect(try two.text(prices, "tea") == "0")
+        #expect(try await thief.reconcile(with: server) != nil)
+        #expect(try await thief.reconcile(with: peer) != nil)
+        #expect(try server.text(prices, "soup") == "0")
+        #expect(try peer.text(prices, "tea") == "0")
 
-        #expect(try await revoke(cut, at: one))
-        #expect(try one.text(prices, "soup") == "4")
-        #expect(try one.text(orders, "o/1") == nil)
-        #expect(try await one.reconcile(with: two) != nil)
-        for store in [one, two] {
+        #expect(try await revoke(document, at: server))
+        #expect(try server.text(prices, "soup") == "4")
+        #expect(try server.text(orders, "o/1") == nil)
+        #expect(try await server.reconcile(with: peer) != nil)
+        for store in [server, peer] {
             #expect(store.reader.revoked.contains(thief.reader.identity.certificate))
             #expect(try store.text(prices, "soup") == "4")
             #expect(try store.text(prices, "tea") == "2")
             #expect(try store.reader.liveCount(in: orders) == 0)
         }
         for scope in [prices, orders, Revocation.scope] {
-            #expect(try one.root(of: scope) == two.root(of: scope))
+            #expect(try server.root(of: scope) == peer.root(of: scope))
         }
         // The thief's later messages are refused as revoked.
-        let outcomes = try await two.writer.ingest(thief.everything(of: orders))
+        let outcomes = try await peer.writer.ingest(thief.allCommits(of: orders))
         #expect(outcomes.map(\.refusal) == [.revoked])
     }
 
@@ -123,41 +123,42 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     }
 
     @Test func `uses the lower cutoff if a node is revoked twice`() async throws {
-        let (one, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await store("a"), try await store("thief"))
         try await thief.put(prices, "tea", "1")
         let early = try revocation(of: thief, asKnownTo: thief)
         try await thief.put(prices, "milk", "1")
         try await thief.put(orders, "o/1", "late")
         let late = try revocation(of: thief, asKnownTo: thief)
-        #expect(try await thief.reconcile(with: one) != nil)
-        try await revoke(late, at: one)
-        #expect(try one.text(prices, "milk") == "1")
-        try await revoke(early, at: one)
-        #expect(try one.text(prices, "milk") == nil)
-        #expect(try one.text(prices, "tea") == "1")
-        #expect(try one.reader.liveCount(in: orders) == 0)
+        #expect(try await thief.reconcile(with: server) != nil)
+        try await revoke(late, at: server)
+        #expect(try server.text(prices, "milk") == "1")
+        try await revoke(early, at: server)
+        #expect(try server.text(prices, "milk") == nil)
+        #expect(try server.text(prices, "tea") == "1")
+        #expect(try server.reader.liveCount(in: orders) == 0)
     }
 
     @Test func `removes a whole commit if the cutoff falls inside it`() async throws {
-        let (one, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await store("a"), try await store("thief"))
         try await thief.put(prices, "tea", "1")
         let writes = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [1]) }
         _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
-        #expect(try await thief.reconcile(with: one) != nil)
+        #expect(try await thief.reconcile(with: server) != nil)
         let known = try #require(
-            try one.writer.revocations.planCutoffs(
+            try server.writer.revocations.planCutoffs(
                 of: thief.reader.identity.certificate.node, before: nil
             ).first)
         #expect(known.cut.through == 4)
-        let within = Revocation.Cut(
-            scope: prices, life: known.cut.life, through: 3)
+        let within = Revocation.Cutoff(
+            scope: prices, generation: known.cut.generation, through: 3)
         let document = Revocation(
-            of: thief.reader.identity.certificate.node, created: 1, reason: "", cuts: [within],
+            of: thief.reader.identity.certificate.node, created: 1, reason: "", cutoffs: [within],
             key: mesh.revoke, mesh: mesh.root.meshID)
-        try await revoke(document, at: one)
-        #expect(try one.reader.liveCount(in: prices) == 1)
+        try await revoke(document, at: server)
+        #expect(try server.reader.liveCount(in: prices) == 1)
         #expect(
-            try one.writer.revocations.planCutoffs(of: document.node, before: nil).map(\.frontier)
+            try server.writer.revocations.planCutoffs(of: document.node, before: nil).map(
+                \.frontier)
                 == [1])
     }
 
@@ -188,15 +189,15 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         private var versions: [Dot: (key: RecordKey, shown: Set<Dot>)] = [:]
 
         /// The live versions of the keys that are about to be written.
-        func shown(_ writes: [Write], at store: Store) throws -> [Set<Dot>] {
+        func observed(_ writes: [Write], at store: Store) throws -> [Set<Dot>] {
             try writes.map {
                 Set(try store.reader.get($0.key, in: prices)?.versions.map(\.dot) ?? [])
             }
         }
 
-        mutating func note(_ receipts: [Receipt], _ writes: [Write], shown: [Set<Dot>]) throws {
+        mutating func note(_ receipts: [Receipt], _ writes: [Write], observed: [Set<Dot>]) throws {
             for (index, receipt) in receipts.enumerated() {
-                versions[try #require(receipt.dot)] = (writes[index].key, shown[index])
+                versions[try #require(receipt.dot)] = (writes[index].key, observed[index])
             }
         }
 
@@ -236,7 +237,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         var thieves = try identities.map { try mesh.store($0) }
         for thief in thieves { #expect(try await thief.reconcile(with: centre) != nil) }
         var model = Model()
-        var standing = RevokedLogs()
+        var cutoffs = RevokedLogs()
         for step in 0..<50 {
             let which = Int(random.next() % 5)
             let writer = which < 3 ? stores[which] : thieves[which - 3]
@@ -244,21 +245,21 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             let writes = try keys.map {
                 Write(.put, try RecordKey($0), body: Array("\(step)".utf8))
             }
-            let shown = try model.shown(writes, at: writer)
+            let observed = try model.observed(writes, at: writer)
             let receipts = try await writer.writer.write(
                 WriteRequest(scope: prices, writes: writes))
-            try model.note(receipts, writes, shown: shown)
+            try model.note(receipts, writes, observed: observed)
             if random.next() % 6 == 0 {
-                let place = Int(random.next() % 2)
-                thieves[place].close()
-                thieves[place] = try mesh.store(identities[place])
+                let index = Int(random.next() % 2)
+                thieves[index].close()
+                thieves[index] = try mesh.store(identities[index])
             }
             if step == 20 || step == 30 {
-                let (place, thief) = step == 20 ? (0, thieves[0]) : (1, thieves[1])
-                #expect(try await stores[place].reconcile(with: thief) != nil)
-                let document = try revocation(of: thief, asKnownTo: stores[place])
-                standing.add(document)
-                try await revoke(document, at: stores[place])
+                let (index, thief) = step == 20 ? (0, thieves[0]) : (1, thieves[1])
+                #expect(try await stores[index].reconcile(with: thief) != nil)
+                let document = try revocation(of: thief, asKnownTo: stores[index])
+                cutoffs.add(document)
+                try await revoke(document, at: stores[index])
             }
             let other = stores[Int(random.next() % 3)]
             let thief = thieves[Int(random.next() % 2)]
@@ -279,11 +280,11 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
         for name in 0..<6 {
             let key = try RecordKey("k\(name)")
-            let wanted = model.live(key) { standing.end(of: $0, in: prices) }
+            let expected = model.live(key) { cutoffs.end(of: $0, in: prices) }
             for store in stores {
                 let live = Set(try store.reader.get(key, in: prices)?.versions.map(\.dot) ?? [])
                 #expect(
-                    live.isSuperset(of: wanted.must) && live.isSubset(of: wanted.may),
+                    live.isSuperset(of: expected.must) && live.isSubset(of: expected.may),
                     "\(key) at \(store.reader.identity.certificate.ticket.node)")
             }
         }
@@ -293,24 +294,24 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @Test func `restores a value that was overwritten in the same transaction`()
         async throws
     {
-        let (one, thief) = (try await store("a"), try await store("thief"))
-        try await one.put(prices, "soup", "4")
-        #expect(try await thief.reconcile(with: one) != nil)
-        let document = try revocation(of: thief, asKnownTo: one)
+        let (server, thief) = (try await store("a"), try await store("thief"))
+        try await server.put(prices, "soup", "4")
+        #expect(try await thief.reconcile(with: server) != nil)
+        let document = try revocation(of: thief, asKnownTo: server)
         try await thief.put(prices, "soup", "0")
-        let messages = try thief.everything(of: prices).filter {
+        let messages = try thief.allCommits(of: prices).filter {
             $0.author.node == thief.reader.identity.certificate.node
         }
         // Keep the writer busy, so that both jobs share the next transaction.
         let waiting = DispatchSemaphore(value: 0)
-        let busy = Task { try await one.put(orders, "busy", "x") }
-        one.writer.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
-        one.writer.revocations.add(document) { _ in waiting.signal() }
+        let busy = Task { try await server.put(orders, "busy", "x") }
+        server.writer.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
+        server.writer.revocations.add(document) { _ in waiting.signal() }
         _ = try await busy.value
         await Task.detached { for _ in 0..<2 { waiting.wait() } }.value
-        #expect(try one.text(prices, "soup") == "4")
+        #expect(try server.text(prices, "soup") == "4")
         let fresh = try await store("b")
-        #expect(try await fresh.reconcile(with: one) != nil)
+        #expect(try await fresh.reconcile(with: server) != nil)
         #expect(try fresh.text(prices, "soup") == "4")
     }
 
@@ -318,12 +319,12 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         async throws
     {
         let identity = mesh.identity("a")
-        var one = try mesh.store(identity)
-        #expect(try await one.reconcile(with: centre) != nil)
+        var server = try mesh.store(identity)
+        #expect(try await server.reconcile(with: centre) != nil)
         let thief = try await store("thief")
-        try await one.put(prices, "soup", "4")
-        #expect(try await thief.reconcile(with: one) != nil)
-        let document = try revocation(of: thief, asKnownTo: one)
+        try await server.put(prices, "soup", "4")
+        #expect(try await thief.reconcile(with: server) != nil)
+        let document = try revocation(of: thief, asKnownTo: server)
         try await thief.put(prices, "soup", "0")
         // Exceed the 16 MiB that are retained of versions which their own author superseded.
         let picture = String(repeating: "x", count: 60_000)
@@ -332,52 +333,52 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
                 Write(.put, try RecordKey("k\($0)"), body: Array("\(round)\(picture)".utf8))
             }
             _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
-            #expect(try await one.reconcile(with: thief) != nil)
+            #expect(try await server.reconcile(with: thief) != nil)
         }
         // The limits are checked at the first superseded record after a start.
-        one.close()
-        one = try mesh.store(identity)
+        server.close()
+        server = try mesh.store(identity)
         try await thief.put(prices, "k0", "last")
-        #expect(try await one.reconcile(with: thief) != nil)
-        one.writer.settle()
-        #expect(one.reader.statistics.counts.undoDropped > 0)
-        try await revoke(document, at: one)
-        #expect(try one.text(prices, "soup") == "4")
-        #expect(try one.reader.liveCount(in: prices) == 1)
+        #expect(try await server.reconcile(with: thief) != nil)
+        server.writer.waitUntilIdle()
+        #expect(server.reader.statistics.counts.undoDropped > 0)
+        try await revoke(document, at: server)
+        #expect(try server.text(prices, "soup") == "4")
+        #expect(try server.reader.liveCount(in: prices) == 1)
     }
 
     @Test func `handles a log that jumps to a huge sequence number`()
         async throws
     {
-        let one = try await store("a")
+        let server = try await store("a")
         let identity = mesh.identity("thief")
-        try one.reader.certificates.add(identity.certificate)
+        try server.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         let author = writer.author
         let first = writer.commit(prices, [try writer.record("w")])
         let far = writer.commit(prices, [try writer.record("x")], first: 1 << 60)
         let message = writer.run([first, far])
-        _ = try await one.writer.ingest([message])
+        _ = try await server.writer.ingest([message])
         let document = Revocation(
-            of: author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
-        try await revoke(document, at: one)
-        #expect(try one.reader.liveCount(in: prices) == 0)
-        #expect(try one.writer.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
+        try await revoke(document, at: server)
+        #expect(try server.reader.liveCount(in: prices) == 0)
+        #expect(try server.writer.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
         let fresh = try await store("b")
-        #expect(try await fresh.reconcile(with: one) != nil)
+        #expect(try await fresh.reconcile(with: server) != nil)
     }
 
     @Test func `stays in force and replicates after its record loses a fork`()
         async throws
     {
-        let one = try await store("a")
+        let server = try await store("a")
         let carrier = mesh.identity("carrier")
-        try one.reader.certificates.add(carrier.certificate)
+        try server.reader.certificates.add(carrier.certificate)
         let writer = PeerWriter(carrier)
         func message(_ node: NodeID, _ reason: String) throws -> CommitsMessage {
             let document = Revocation(
-                of: node, created: 1, reason: reason, cuts: [], key: mesh.revoke,
+                of: node, created: 1, reason: reason, cutoffs: [], key: mesh.revoke,
                 mesh: mesh.root.meshID)
             let record = Record(
                 kind: .put, stamp: HybridTime(1), key: document.key, context: .empty,
@@ -385,15 +386,15 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             return writer.message(Revocation.scope, [record])
         }
         let victim: NodeID = TestMesh.bytes(4, 4)
-        _ = try await one.writer.ingest([try message(victim, "real")])
-        #expect(one.reader.revoked.contains(victim))
+        _ = try await server.writer.ingest([try message(victim, "real")])
+        #expect(server.reader.revoked.contains(victim))
         // The carrier's stolen key signs rival commits, of which the lowest hash wins.
         let decoys = try (0..<20).map { try message(TestMesh.bytes(5, UInt8($0)), "decoy") }
-        for decoy in decoys { _ = try await one.writer.ingest([decoy.asFill]) }
-        one.writer.settle()
-        #expect(one.reader.revoked.contains(victim))
+        for decoy in decoys { _ = try await server.writer.ingest([decoy.asFill]) }
+        server.writer.waitUntilIdle()
+        #expect(server.reader.revoked.contains(victim))
         let fresh = try await store("b")
-        #expect(try await fresh.reconcile(with: one) != nil)
+        #expect(try await fresh.reconcile(with: server) != nil)
         #expect(fresh.reader.revoked.contains(victim))
     }
 }

@@ -49,29 +49,29 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let pool = try DatabasePool(path: mesh.directory + "/pool", readerCount: readerCount)
-        try pool.change { try $0.execute(sql: "CREATE TABLE t(n INTEGER PRIMARY KEY)") }
+        try pool.write { try $0.execute(sql: "CREATE TABLE t(n INTEGER PRIMARY KEY)") }
         DispatchQueue.concurrentPerform(iterations: 16) { _ in
             do {
-                try pool.change { for _ in 0..<2 { try $0.run("INSERT INTO t VALUES(NULL)") } }
-                let count: Int = try pool.look { try $0.integer("SELECT count(*) FROM t") }
+                try pool.write { for _ in 0..<2 { try $0.run("INSERT INTO t VALUES(NULL)") } }
+                let count: Int = try pool.read { try $0.integer("SELECT count(*) FROM t") }
                 #expect(count.isMultiple(of: 2))
             } catch { Issue.record(error) }
         }
         #expect(throws: SQLError.self) {
-            try pool.change { for _ in 0..<2 { try $0.run("INSERT INTO t VALUES(99)") } }
+            try pool.write { for _ in 0..<2 { try $0.run("INSERT INTO t VALUES(99)") } }
         }
-        #expect(try pool.look { try $0.integer("SELECT max(n) FROM t") } == 32)
+        #expect(try pool.read { try $0.integer("SELECT max(n) FROM t") } == 32)
         pool.close()
-        #expect(throws: SQLError.closed) { try pool.look { _ in } }
-        #expect(throws: SQLError.closed) { try pool.change { _ in } }
+        #expect(throws: SQLError.closed) { try pool.read { _ in } }
+        #expect(throws: SQLError.closed) { try pool.write { _ in } }
     }
 
     @Test func `an interruption ends only the running statement`() throws {
         let pool = try DatabasePool(path: Database.inMemory)
         let error = #expect(throws: SQLError.self) {
-            try pool.look { try $0.rows("VALUES (1), (2), (3)") { _ in pool.interrupt() } }
+            try pool.read { try $0.rows("VALUES (1), (2), (3)") { _ in pool.interrupt() } }
         }
         #expect(error?.code == SQLITE_INTERRUPT)
-        #expect(try pool.look { try $0.integer("SELECT 5") } == 5)
+        #expect(try pool.read { try $0.integer("SELECT 5") } == 5)
     }
 }

@@ -14,7 +14,9 @@ import Testing
 private let menu = Scope("menu@all")!
 private let orders = Scope("orders@site/s1")!
 private let prices = Scope("prices@site/s1")!
-private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
+private let policies: [String: NamespacePolicy] = [
+    "menu": .menu, "orders": .orders, "prices": .prices,
+]
 
 @Suite struct `A store` {
     @Test func `keeps acknowledged writes across a stop and a crash`() async throws {
@@ -42,12 +44,12 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let first = try mesh.store(identity)
         first.close()
         let second = try mesh.store(identity)
-        #expect(second.reader.author.life != first.reader.author.life)
+        #expect(second.reader.author.generation != first.reader.author.generation)
         #expect(second.reader.epoch != first.reader.epoch)
         #expect(second.reader.incarnation > first.reader.incarnation)
         // The second store is left open, to simulate a crash.
         let third = try mesh.store(identity)
-        #expect(third.reader.author.life != second.reader.author.life)
+        #expect(third.reader.author.generation != second.reader.author.generation)
         #expect(third.reader.incarnation > second.reader.incarnation)
     }
 
@@ -70,7 +72,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let mesh = try TestMesh()
         let identity = mesh.identity("n")
         try mesh.store(identity).close()
-        try mesh.rot(identity, "PRAGMA user_version = 6")
+        try mesh.corrupt(identity, "PRAGMA user_version = 6")
         #expect(throws: StoreError.olderSchema(found: 6, known: 13)) { try mesh.store(identity) }
     }
 
@@ -79,7 +81,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("n")
         try mesh.store(identity).close()
         let path = mesh.path(identity)
-        try mesh.rot(identity, "PRAGMA user_version = 14")
+        try mesh.corrupt(identity, "PRAGMA user_version = 14")
         let before = try Data(contentsOf: URL(fileURLWithPath: path))
         #expect(throws: StoreError.newerSchema(found: 14, known: 13)) { try mesh.store(identity) }
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == before)
@@ -95,7 +97,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `shares signatures among concurrent writes`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         let before = store.reader.statistics.counts.signatures
         try await withThrowingTaskGroup(of: Void.self) { group in
             for index in 0..<200 { group.addTask { try await store.put(menu, "k/\(index)", "v") } }
@@ -108,7 +110,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `applies a batch atomically`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         try await store.put(menu, "a", "1")
         let writes = [
             Write(.put, try RecordKey("b"), body: [1]),
@@ -123,7 +125,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `checks each condition in a batch against the preceding writes`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         let key = try RecordKey("a")
         func batch(_ second: Write.Condition) async throws {
             _ = try await store.writer.write(
@@ -142,7 +144,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `writes no tombstone for a key that never existed`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         try await store.delete(menu, "never")
         #expect(try store.reader.knownCounts()[menu] == nil)
         #expect(try store.reader.liveCount(in: menu) == 0)
@@ -152,7 +154,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         func request(_ text: String) throws -> WriteRequest {
             WriteRequest(
                 scope: menu, writes: [Write(.put, try RecordKey("a"), body: Array(text.utf8))],
@@ -171,7 +173,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         let mesh = try TestMesh()
-        var store = try await mesh.centre(all)
+        var store = try await mesh.centre(policies)
         func write(_ name: String) async throws -> Dot? {
             let request = WriteRequest(
                 scope: menu, writes: [Write(.put, try RecordKey("a"), body: [1])],
@@ -180,7 +182,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
         let (first, second) = (try await write("first"), try await write("second"))
         store.close()
-        try mesh.rot(
+        try mesh.corrupt(
             store.reader.identity, "INSERT INTO idempotency VALUES(250000, 'later', x'', x'')")
         store = try mesh.store(store.reader.identity)
         _ = try await write("one more")
@@ -192,25 +194,25 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let records = DictionaryRecords(root: mesh.root)
         let store = try mesh.dictionaryStore(mesh.identity("till"), records)
         #expect(try await store.reconcile(with: centre) != nil)
         let scope = try #require(Scope("prices@site/s1"))
         let request = WriteRequest(scope: scope, writes: [Write(.put, try RecordKey("a"))])
-        let answer = await withCheckedContinuation { waiting in
+        let result = await withCheckedContinuation { waiting in
             records.failOnce {
                 store.writer.write(request) { waiting.resume(returning: $0) }
                 return .database(code: 10, message: "disk I/O error")
             }
             store.writer.write(request) { _ in }
         }
-        #expect(answer == .failure(.closed))
+        #expect(result == .failure(.closed))
     }
 
     @Test func `applies a conditional write only if the entity tag matches`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         let first = try await store.put(menu, "a", "1")
         let stale = Write(.put, try RecordKey("a"), body: [2], condition: .matches(["0000"]))
         await #expect(throws: StoreError.preconditionFailed(current: first.etag)) {
@@ -225,7 +227,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `refuses writes without a grant, a namespace or a free write-once key`() async throws
     {
         let mesh = try TestMesh()
-        let centre = try await mesh.centre(all)
+        let centre = try await mesh.centre(policies)
         let site = try mesh.store(mesh.identity("till"))
         #expect(try await site.reconcile(with: centre) != nil)
         await #expect(throws: StoreError.notGranted(menu)) { try await site.put(menu, "a", "1") }
@@ -240,7 +242,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `refuses a body or a batch beyond its limit`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         let big = Write(.put, try RecordKey("a"), body: [UInt8](repeating: 0, count: 65_537))
         await #expect(throws: StoreError.self) {
             try await store.writer.write(WriteRequest(scope: menu, writes: [big]))
@@ -259,7 +261,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `lists keys in order, page by page, without what was deleted`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         for index in 0..<30 { try await store.put(menu, String(format: "d/%02d", index), "v") }
         try await store.put(menu, "e", "v")
         _ = try await store.writer.write(
@@ -279,7 +281,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
 
     @Test func `returns only each key's newest change after a feed position`() async throws {
         let mesh = try TestMesh()
-        let store = try await mesh.centre(all)
+        let store = try await mesh.centre(policies)
         try await store.put(menu, "a", "1")
         let position = store.reader.lastPosition
         try await store.put(menu, "b", "2")

@@ -48,7 +48,7 @@ struct MenuServer {
     /// Runs SQL while the server is stopped.
     mutating func restart(after sql: String = "") throws {
         store.close()
-        try mesh.rot(identity, sql)
+        try mesh.corrupt(identity, sql)
         storage = try mesh.recovering(identity)
     }
 
@@ -56,11 +56,11 @@ struct MenuServer {
     func remove(_ sequences: some Sequence<UInt64>) throws {
         let log = LogName(scope: scope, author: store.reader.author)
         let numbers = sequences.map { "\($0)" }.joined(separator: ",")
-        try mesh.rot(
+        try mesh.corrupt(
             identity,
             "UPDATE record SET bytes = x'00' WHERE key LIKE 'k%' AND sequence IN (\(numbers))")
         store.reader.quarantine(Set(sequences.map { .record(log, $0) }))
-        store.writer.settle()
+        store.writer.waitUntilIdle()
     }
 }
 
@@ -73,14 +73,14 @@ struct MenuServer {
         try await server.write(.delete, (0..<300).filter { $0 % 2 == 0 })
         try await server.write(.delete, (0..<300).filter { $0 % 2 == 1 })
         // Reading any of the other tombstones would report corruption.
-        try server.mesh.rot(
+        try server.mesh.corrupt(
             server.identity,
             "UPDATE record SET bytes = x'00' WHERE key > 'k10000' AND key < 'k10300'")
         try server.store.reader.read { snapshot in
             let found = try snapshot.statesSkippingTombstones(
                 in: server.scope, from: [], including: true, limit: 10)
             #expect(found.map(\.key) == [Array("k10300".utf8)])
-            #expect(snapshot.damage.isEmpty)
+            #expect(snapshot.corruptItems.isEmpty)
         }
         #expect(try server.listed() == ["k10300"])
     }
@@ -161,7 +161,7 @@ struct MenuServer {
         defer { server.store.close() }
         try await server.write(.put, 0..<9)
         try await server.write(.delete, 0..<8)
-        try server.mesh.rot(server.identity, "UPDATE tombstone_run SET last = 'z'")
+        try server.mesh.corrupt(server.identity, "UPDATE tombstone_run SET last = 'z'")
         #expect(try server.listed() == ["k10008"])
     }
 }

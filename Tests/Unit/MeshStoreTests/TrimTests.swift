@@ -25,8 +25,8 @@ private let prices = Scope("prices@site/s1")!
         let body = [UInt8](repeating: 1, count: 60_000)
         let write = WriteRequest(
             scope: prices, writes: [Write(.put, try RecordKey("k"), body: body)])
-        let room = UndoClass.own.room.bytes
-        for _ in 1..<(room + room / 64) / (body.count + 64) {
+        let capacity = UndoClass.own.capacity.bytes
+        for _ in 1..<(capacity + capacity / 64) / (body.count + 64) {
             _ = try await store.writer.write(write)
         }
         // One of these writes exceeds the capacity. The next transaction notices that, and queues a
@@ -38,11 +38,12 @@ private let prices = Scope("prices@site/s1")!
                 return (
                     thief.message(prices, [try thief.record(name, "thief's")]),
                     Revocation(
-                        of: thief.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+                        of: thief.author.node, created: 1, reason: "", cutoffs: [],
+                        key: mesh.revoke,
                         mesh: mesh.root.meshID)
                 )
             }
-            for (message, _) in revocations { _ = try await store.take(message) }
+            for (message, _) in revocations { _ = try await store.receive(message) }
             _ = try await withCheckedThrowingContinuation { continuation in
                 store.writer.write(write) { _ in
                     store.writer.revocations.add(revocations[0].1) { _ in
@@ -52,7 +53,7 @@ private let prices = Scope("prices@site/s1")!
                     }
                 }
             }
-            store.writer.settle()
+            store.writer.waitUntilIdle()
             for name in ["a", "b"] { #expect(try store.values(prices, name) == []) }
         }
         #expect(store.reader.statistics.counts.undoDropped > 0)
@@ -65,10 +66,10 @@ private let prices = Scope("prices@site/s1")!
         let centre = try await mesh.centre(["prices": .prices])
         let store = try mesh.store(mesh.identity("store"))
         #expect(try await store.reconcile(with: centre) != nil)
-        let room = UndoClass.own.room.bytes
+        let capacity = UndoClass.own.capacity.bytes
         let large = [UInt8](repeating: 1, count: 60_000)
         let key = try RecordKey("large")
-        for _ in 0...room / 60_100 {
+        for _ in 0...capacity / 60_100 {
             _ = try await store.writer.write(
                 WriteRequest(scope: prices, writes: [Write(.put, key, body: large)]))
         }
@@ -78,7 +79,7 @@ private let prices = Scope("prices@site/s1")!
         for _ in 0..<9 {
             _ = try await store.writer.write(WriteRequest(scope: prices, writes: small))
         }
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         let dropped = store.reader.statistics.counts.undoDropped
         // The 8,000 superseded small values take about 1.6 MB, and a large one takes 60 KB.
         #expect((1...40).contains(dropped), "\(dropped) were dropped")
@@ -105,29 +106,29 @@ private let prices = Scope("prices@site/s1")!
             return try thieves[0].writer.record(
                 "soup/\(number)", "0", seen: old.versions.map(\.dot))
         }
-        _ = try await store.take(thieves[0].message(stolen))
+        _ = try await store.receive(thieves[0].message(stolen))
         // They overwrite each other, in changing writer generations, for three times the capacity.
         let body = String(repeating: "x", count: 60_000)
         var seen: [Dot] = []
-        for round in 0..<3 * UndoClass.others.room.bytes / body.utf8.count {
+        for round in 0..<3 * UndoClass.others.capacity.bytes / body.utf8.count {
             let number = round % 2
-            if round % 50 < 2 { thieves[number].beginLife() }
+            if round % 50 < 2 { thieves[number].beginGeneration() }
             let junk = try thieves[number].writer.record("junk", body, seen: seen)
-            #expect(try await store.take(thieves[number].message([junk])).stored == 1)
+            #expect(try await store.receive(thieves[number].message([junk])).stored == 1)
             seen = [thieves[number].last]
         }
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         #expect(store.reader.statistics.counts.undoDropped > 800)
         for thief in thieves {
             let revocation = Revocation(
-                of: thief.writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+                of: thief.writer.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
                 mesh: mesh.root.meshID)
             _ = try await withCheckedThrowingContinuation { continuation in
                 store.writer.revocations.add(revocation) { continuation.resume(with: $0) }
             }
         }
-        let back = try (0..<200).count { try store.values(prices, "soup/\($0)") == ["4"] }
-        #expect(back == 200)
+        let restored = try (0..<200).count { try store.values(prices, "soup/\($0)") == ["4"] }
+        #expect(restored == 200)
     }
 }
 
@@ -141,8 +142,8 @@ private struct Thief {
 
     var last: Dot { writer.dot(written) }
 
-    mutating func beginLife() {
-        writer = PeerWriter(writer.identity, life: writer.author.life.value + 1)
+    mutating func beginGeneration() {
+        writer = PeerWriter(writer.identity, generation: writer.author.generation.value + 1)
         (written, previous) = (0, nil)
     }
 

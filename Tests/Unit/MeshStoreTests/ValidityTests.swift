@@ -15,10 +15,12 @@ import Testing
         let cake: Validity = store.reader.validity(of: try RecordKey("cake"), in: server.scope)
         let access: Validity = store.reader.accessValidity
         try await store.put(server.scope, "soup", "leek")
-        #expect([soup.holds, cake.holds, access.holds] == [false, true, true])
+        #expect([soup.isValid, cake.isValid, access.isValid] == [false, true, true])
         store.reader.dropCaches()
         #expect(
-            [cake.holds, access.holds, store.reader.accessValidity.holds] == [false, false, true])
+            [cake.isValid, access.isValid, store.reader.accessValidity.isValid] == [
+                false, false, true,
+            ])
     }
 
     @Test func `ends when too many keys are watched`() async throws {
@@ -27,6 +29,6 @@ import Testing
         let all: [Validity] = try (0...32_768).map {
             server.store.reader.validity(of: try RecordKey("k\($0)"), in: server.scope)
         }
-        #expect(all.filter(\.holds).count == 1)
+        #expect(all.filter(\.isValid).count == 1)
     }
 }

@@ -22,7 +22,7 @@ extension DataDirectory.Identity {
 }
 
 /// Records the callbacks of a port.
-private final class Told: Sendable {
+private final class CallbackRecorder: Sendable {
     let connection = Mutex<LinkConnection?>(nil)
     let reason = Mutex<String?>(nil)
 
@@ -36,7 +36,7 @@ private final class Told: Sendable {
 }
 
 /// A peer that completes the handshake with a valid certificate, and then stops reading.
-private final class DeafPeer: ChannelInboundHandler {
+private final class StalledPeer: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private var machine: LinkMachine
 
@@ -58,7 +58,7 @@ private final class DeafPeer: ChannelInboundHandler {
             case .send(let bytes):
                 context.writeAndFlush(
                     NIOAny(context.channel.allocator.buffer(bytes: bytes)), promise: nil)
-            case .established, .settling:
+            case .established, .transferringRoot:
                 _ = context.channel.setOption(.autoRead, value: false)
             case .message, .newRoot, .ended: break
             }
@@ -71,27 +71,29 @@ private final class DeafPeer: ChannelInboundHandler {
     func `that downloads the root document slowly does not block others`() async throws {
         let (mesh, group) = (try TestMesh(), MultiThreadedEventLoopGroup.singleton)
         let own = mesh.identity("a")
-        let root = try mesh.rotated(honours: (0..<40_000).map { Blake2b.hash(Array("\($0)".utf8)) })
+        let root = try mesh.rotated(
+            allowlist: (0..<40_000).map { Blake2b.hash(Array("\($0)".utf8)) })
         var limits = LinkPort.Limits()
         limits.halfOpen = 1
-        let told = Told()
+        let sink = CallbackRecorder()
         let port = LinkPort(
             group: group,
             identity: LinkIdentity(
                 certificate: own.certificate, key: own.linkKey, root: root, secrets: own.secrets,
-                version: "9"), callbacks: told.callbacks, limits: limits)
+                version: "9"), callbacks: sink.callbacks, limits: limits)
         let listener = try await port.listen(host: "127.0.0.1", port: 0)[0]
         let target = try #require(listener.localAddress)
         let identity = mesh.identity("b", site: "s2").link
         let slow = try await ClientBootstrap(group: group).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                try channel.pipeline.syncOperations.addHandler(DeafPeer(identity))
+                try channel.pipeline.syncOperations.addHandler(StalledPeer(identity))
             }
         }.connect(to: target).get()
         while try await slow.getOption(.autoRead).get() {
             try await Task.sleep(for: .milliseconds(5))
         }
-        let other = LinkPort(group: group, identity: identity, callbacks: Told().callbacks)
+        let other = LinkPort(
+            group: group, identity: identity, callbacks: CallbackRecorder().callbacks)
         let address = try #require(Address(host: "127.0.0.1", port: UInt16(target.port ?? 0)))
         var outcome: LinkError?
         for _ in 0..<100 where outcome != .rootWasTaken(2) {
@@ -107,33 +109,33 @@ private final class DeafPeer: ChannelInboundHandler {
 
     @Test func `that never reads is disconnected at its memory limit`() async throws {
         let mesh = try TestMesh()
-        let told = Told()
+        let sink = CallbackRecorder()
         let group = MultiThreadedEventLoopGroup.singleton
         var limits = LinkPort.Limits()
         limits.connection.bytesWaiting = 1 << 20
         let port = LinkPort(
-            group: group, identity: mesh.identity("a").link, callbacks: told.callbacks,
+            group: group, identity: mesh.identity("a").link, callbacks: sink.callbacks,
             limits: limits)
         let listeners = try await port.listen(host: "127.0.0.1", port: 0)
         let identity = mesh.identity("b", site: "s2").link
         let peer = try await ClientBootstrap(group: group).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                try channel.pipeline.syncOperations.addHandler(DeafPeer(identity))
+                try channel.pipeline.syncOperations.addHandler(StalledPeer(identity))
             }
         }.connect(host: "127.0.0.1", port: try #require(listeners.first?.localAddress?.port)).get()
 
-        while told.connection.withLock({ $0 }) == nil {
+        while sink.connection.withLock({ $0 }) == nil {
             try await Task.sleep(for: .milliseconds(5))
         }
-        let connection = try #require(told.connection.withLock { $0 })
+        let connection = try #require(sink.connection.withLock { $0 })
         let message = LinkMessage.commits([UInt8](repeating: 7, count: 60_000)).encoded
         var sent = 0
-        while told.reason.withLock({ $0 }) == nil, sent < 4_000 {
+        while sink.reason.withLock({ $0 }) == nil, sent < 4_000 {
             connection.send([message])
             sent += 1
             try await Task.sleep(for: .milliseconds(1))
         }
-        #expect(told.reason.withLock { $0 } == "the peer stopped reading")
+        #expect(sink.reason.withLock { $0 } == "the peer stopped reading")
         try await peer.close().get()
         for listener in listeners { try await listener.close().get() }
     }
@@ -144,12 +146,12 @@ private final class DeafPeer: ChannelInboundHandler {
     @Test(.timeLimit(.minutes(10)))
     func `keeps sending after a send error`() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let (heard, told) = AsyncStream.makeStream(of: [UInt8].self)
+        let (received, sink) = AsyncStream.makeStream(of: [UInt8].self)
         let sender = try await DatagramPort.open(group: group, host: "127.0.0.1", port: 0) { _, _ in
         }
         let receiver = try await DatagramBootstrap(group: group).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                let handler = DatagramHandler { told.yield(Array($0.data.readableBytesView)) }
+                let handler = DatagramHandler { sink.yield(Array($0.data.readableBytesView)) }
                 try channel.pipeline.syncOperations.addHandler(handler)
             }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -159,7 +161,7 @@ private final class DeafPeer: ChannelInboundHandler {
         sender.send([2], to: try SocketAddress(ipAddress: "::1", port: other))
         #expect(sender.unsent == 2)
         sender.send([3], to: try SocketAddress(ipAddress: "127.0.0.1", port: other))
-        #expect(await heard.first { _ in true } == [3])
+        #expect(await received.first { _ in true } == [3])
         #expect(sender.unsent == 2)
         await sender.close()
         try await receiver.close().get()
@@ -176,11 +178,11 @@ private final class DeafPeer: ChannelInboundHandler {
 
     @Test func `is local only if it is in the network of an interface`() throws {
         // No host has an address in the documentation ranges (RFC 5737).
-        let places = ["203.0.113.7", "2001:db8::7", "fe80::1", "127.0.0.1"].map { text in
+        let interfaces = ["203.0.113.7", "2001:db8::7", "fe80::1", "127.0.0.1"].map { text in
             (try? SocketAddress(ipAddress: text, port: 1)).flatMap(BeaconPort.interface)
         }
         // A link-local IPv6 address without a scope ID matches no interface.
-        #expect(places == [nil, nil, nil, "lo"])
+        #expect(interfaces == [nil, nil, nil, "lo"])
     }
 
     @Test func `is dialled at the port named in the beacon`() throws {
@@ -193,38 +195,40 @@ private final class DeafPeer: ChannelInboundHandler {
     @Test func `keeps an entry for ten minutes after its last rejection`() {
         var log = DiscoveryLog()
         let begin = Instant(nanoseconds: 0)
-        log.refuse("10.0.0.1", "wrong_mesh", reason: "another secret", at: begin)
-        log.refuse(
+        log.recordRejection("10.0.0.1", "wrong_mesh", reason: "another secret", at: begin)
+        log.recordRejection(
             "10.0.0.1", "wrong_mesh", reason: "another secret",
             at: begin.advanced(by: .seconds(500)))
-        log.forget(at: begin.advanced(by: .seconds(1_100)))
-        #expect(log.strangers.map(\.count) == [2])
-        log.forget(at: begin.advanced(by: .seconds(1_101)))
-        #expect(log.strangers.isEmpty)
+        log.expire(at: begin.advanced(by: .seconds(1_100)))
+        #expect(log.rejected.map(\.count) == [2])
+        log.expire(at: begin.advanced(by: .seconds(1_101)))
+        #expect(log.rejected.isEmpty)
     }
 
     @Test func `keeps repeated rejections when single ones overflow it`() {
         var log = DiscoveryLog()
         let now = Instant(nanoseconds: 0)
-        for _ in 0..<2 { log.refuse("often", "wrong_mesh", reason: "another secret", at: now) }
-        for host in 0..<100 {
-            log.refuse("h\(host)", "wrong_mesh", reason: "another secret", at: now)
+        for _ in 0..<2 {
+            log.recordRejection("often", "wrong_mesh", reason: "another secret", at: now)
         }
-        #expect(log.strangers.count == DiscoveryLog.strangersMax)
-        #expect(log.strangers.contains { $0.host == "often" && $0.count == 2 })
-        #expect(log.overflow == 101 - UInt64(DiscoveryLog.strangersMax))
+        for host in 0..<100 {
+            log.recordRejection("h\(host)", "wrong_mesh", reason: "another secret", at: now)
+        }
+        #expect(log.rejected.count == DiscoveryLog.rejectedMax)
+        #expect(log.rejected.contains { $0.host == "often" && $0.count == 2 })
+        #expect(log.overflow == 101 - UInt64(DiscoveryLog.rejectedMax))
     }
 }
 
 @Suite struct `A flood of beacons` {
     @Test func `is limited to 500 authentications per second`() {
-        var budget = Budget(perSecond: 500)
+        var budget = DatagramLimiter(perSecond: 500)
         let begin = ContinuousClock.now
-        var taken = 0
+        var accepted = 0
         for index in 0..<100_000 where budget.take(at: begin + .microseconds(100 * index)) {
-            taken += 1
+            accepted += 1
         }
         // Ten seconds allow the initial burst of 500, plus 500 for each second.
-        #expect((5_000...5_510).contains(taken))
+        #expect((5_000...5_510).contains(accepted))
     }
 }

@@ -10,17 +10,17 @@ import Testing
 @Suite struct `A certificate` {
     @Test func `can be verified with the root document alone`() throws {
         let mesh = try TestMesh()
-        let card = mesh.identity("till").certificate
-        let read = try Certificate(decoding: card.encoded, root: mesh.root)
-        #expect(read == card)
-        #expect(read.ticket.site == "s1")
+        let certificate = mesh.identity("till").certificate
+        let decoded = try Certificate(decoding: certificate.encoded, root: mesh.root)
+        #expect(decoded == certificate)
+        #expect(decoded.ticket.site == "s1")
     }
 
     @Test func `of another mesh is refused`() throws {
         let (mesh, other) = (try TestMesh(), try TestMesh(seed: 7))
-        let card = other.identity("till").certificate
+        let certificate = other.identity("till").certificate
         #expect(throws: TrustError.unknownEnrolKey) {
-            try Certificate(decoding: card.encoded, root: mesh.root)
+            try Certificate(decoding: certificate.encoded, root: mesh.root)
         }
     }
 
@@ -44,19 +44,19 @@ import Testing
     }
 
     @Test func `for site 1 grants no writes to site 10 or to shared scopes`() throws {
-        let card = try TestMesh().identity("till", site: "1").certificate
-        #expect(card.allows(.write, Scope(namespace: "orders", audience: .site("1"))))
-        #expect(!card.allows(.write, Scope(namespace: "orders", audience: .site("10"))))
-        #expect(!card.allows(.write, Scope(namespace: "menu", audience: .all)))
+        let certificate = try TestMesh().identity("till", site: "1").certificate
+        #expect(certificate.allows(.write, Scope(namespace: "orders", audience: .site("1"))))
+        #expect(!certificate.allows(.write, Scope(namespace: "orders", audience: .site("10"))))
+        #expect(!certificate.allows(.write, Scope(namespace: "menu", audience: .all)))
     }
 }
 
 @Suite struct `A root document` {
     @Test func `verifies against its own root keys`() throws {
         let root = try TestMesh().root
-        let read = try RootDocument(decoding: root.encoded)
-        #expect(read == root)
-        #expect(read.meshID == root.meshID)
+        let decoded = try RootDocument(decoding: root.encoded)
+        #expect(decoded == root)
+        #expect(decoded.meshID == root.meshID)
     }
 
     @Test func `is refused when a signature is changed or too few remain`() throws {
@@ -99,10 +99,10 @@ import Testing
 
     @Test func `round-trips through text with altered line breaks`() throws {
         let file = ticket(try TestMesh())
-        let read = try TicketFile(text: file.text.replacingOccurrences("\n", "\r\n "))
-        #expect(read.ticket == file.ticket)
-        #expect(read.seeds == ["centre.example:7374"])
-        #expect(read.root == file.root)
+        let decoded = try TicketFile(text: file.text.replacingOccurrences("\n", "\r\n "))
+        #expect(decoded.ticket == file.ticket)
+        #expect(decoded.seeds == ["centre.example:7374"])
+        #expect(decoded.root == file.root)
     }
 
     @Test func `is refused with a reason when truncated, mistyped or not a ticket`() throws {

@@ -85,11 +85,11 @@ import Testing
                 try FleetChange(decoding: sign(setting, at: 1, key: key).encoded, root: mesh.root)
             }
         }
-        let (kept, late) = (north(true, at: 1), north(true, at: 2))
+        let (listed, late) = (north(true, at: 1), north(true, at: 2))
         let root = try mesh.rotated(
             enrol: [TestMesh.key(90, 1)],
-            honours: [Honours.name(of: kept.document.body, for: .fleet)])
-        #expect(kept.isValid(under: root) && !late.isValid(under: root))
+            allowlist: [Allowlist.entry(of: listed.document.body, for: .fleet)])
+        #expect(listed.isValid(under: root) && !late.isValid(under: root))
     }
 
     @Test func `hold 1 to 16 seeds of any length`() throws {
@@ -116,13 +116,13 @@ import Testing
         let (addition, removal) = (north(true, at: 1), north(false, at: 2))
         let store = try mesh.store(identity)
         try store.reader.certificates.add(carrier.identity.certificate)
-        #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
+        #expect(try await store.receive(try message(removal, stamp: 1)).stored == 1)
         // The lower hash wins a fork, so try enough commits for one to displace the removal.
         for stamp: UInt64 in 1...64 {
-            _ = try await store.take(carrier.fill(try message(addition, stamp: stamp).commits))
+            _ = try await store.receive(carrier.fill(try message(addition, stamp: stamp).commits))
         }
         Republisher(writer: store.writer).nextPass(now: Instant(nanoseconds: 0))?()
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         let rewritten = try store.reader.get(RecordKey("\(removal.id)"), in: FleetChange.scope)
         #expect(rewritten?.versions.map(\.dot.author.node) == [identity.certificate.node])
         store.close()

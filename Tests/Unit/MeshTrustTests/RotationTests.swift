@@ -20,8 +20,8 @@ import Testing
         #expect(mesh.root.isSucceeded(by: new))
         #expect(!new.isSucceeded(by: mesh.root))
         #expect(!new.isSucceeded(by: new))
-        let read = try RootDocument(carried: new.carried, of: mesh.root.meshID)
-        #expect(read == new)
+        let decoded = try RootDocument(bundle: new.bundle, of: mesh.root.meshID)
+        #expect(decoded == new)
         #expect(throws: TrustError.badThreshold) {
             try mesh.rotated(enrol: [enrol], signers: [mesh.roots[0]])
         }
@@ -33,7 +33,7 @@ import Testing
         func next(_ signers: [SigningKey]) throws -> RootDocument {
             try mesh.root.next(
                 created: 1, threshold: 2, roots: fresh.map(\.publicKey.id),
-                enrol: mesh.root.enrolKeys, revoke: mesh.root.revokeKeys, honours: Honours([]),
+                enrol: mesh.root.enrolKeys, revoke: mesh.root.revokeKeys, allowlist: Allowlist([]),
                 signers: signers)
         }
         #expect(try next(mesh.roots + fresh).version == 2)
@@ -63,7 +63,7 @@ import Testing
         )
         let third = try one.next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
-            enrol: one.enrolKeys, revoke: [], honours: Honours([]), signers: mesh.roots)
+            enrol: one.enrolKeys, revoke: [], allowlist: Allowlist([]), signers: mesh.roots)
         #expect(one.isSucceeded(by: third))
         #expect(!other.isSucceeded(by: third))
         // Version 3 is refused after a different version 2, although all signatures are valid.
@@ -80,21 +80,21 @@ import Testing
     @Test func `does not accept a mismatched or unsorted allowlist`() throws {
         let mesh = try TestMesh()
         let name: Digest = TestMesh.bytes(1, 1)
-        let new = try mesh.rotated(enrol: [enrol], honours: [name])
-        #expect(new.isWhole)
-        let alone = try RootDocument(decoding: new.encoded, honours: Honours([.zero]))
-        #expect(!alone.isWhole)
-        #expect(!alone.honours.contains(.zero))
-        #expect(alone.isSucceeded(by: new))
-        #expect(!mesh.root.isSucceeded(by: alone))
+        let new = try mesh.rotated(enrol: [enrol], allowlist: [name])
+        #expect(new.hasAllowlist)
+        let withoutList = try RootDocument(decoding: new.encoded, allowlist: Allowlist([.zero]))
+        #expect(!withoutList.hasAllowlist)
+        #expect(!withoutList.allowlist.contains(.zero))
+        #expect(withoutList.isSucceeded(by: new))
+        #expect(!mesh.root.isSucceeded(by: withoutList))
         var writer = WireWriter()
         writer.long(new.encoded)
-        writer.long(Honours([.zero]).encoded)
-        #expect(throws: TrustError.wrongHonours) { try RootDocument(carried: writer.bytes) }
-        let descending = Honours([name, .zero]).encoded
+        writer.long(Allowlist([.zero]).encoded)
+        #expect(throws: TrustError.wrongAllowlist) { try RootDocument(bundle: writer.bytes) }
+        let descending = Allowlist([name, .zero]).encoded
         #expect(throws: TrustError.malformed("list of retained signatures", .unordered("entries")))
         {
-            try Honours(decoding: Array(descending.suffix(32) + descending.prefix(32)))
+            try Allowlist(decoding: Array(descending.suffix(32) + descending.prefix(32)))
         }
     }
 }
@@ -104,18 +104,20 @@ import Testing
 
     @Test func `invalidates its certificates unless they are on the allowlist`() throws {
         let mesh = try TestMesh()
-        let (stays, goes) = (mesh.identity("stays").certificate, mesh.identity("goes").certificate)
+        let (listed, unlisted) = (
+            mesh.identity("stays").certificate, mesh.identity("goes").certificate
+        )
         let root = try mesh.rotated(
-            enrol: [enrol], honours: [Honours.name(of: stays.ticket.body, for: .ticket)])
-        #expect(try Certificate(decoding: stays.encoded, root: root) == stays)
+            enrol: [enrol], allowlist: [Allowlist.entry(of: listed.ticket.body, for: .ticket)])
+        #expect(try Certificate(decoding: listed.encoded, root: root) == listed)
         #expect(throws: TrustError.retiredEnrolKey) {
-            try Certificate(decoding: goes.encoded, root: root)
+            try Certificate(decoding: unlisted.encoded, root: root)
         }
-        #expect(!Certificate.isRetired(stays.encoded, root: root))
-        #expect(Certificate.isRetired(goes.encoded, root: root))
+        #expect(!Certificate.isRetired(listed.encoded, root: root))
+        #expect(Certificate.isRetired(unlisted.encoded, root: root))
         // A node must still be able to load its own certificate.
-        let own = try Certificate(decoding: goes.encoded, root: root, mayLack: .goodKey)
-        #expect(!own.stands)
+        let own = try Certificate(decoding: unlisted.encoded, root: root, waiving: .trustedKey)
+        #expect(!own.isTrusted)
     }
 
     @Test func `cannot override a namespace's policy, even with a later timestamp`() throws {
@@ -131,7 +133,7 @@ import Testing
         let bodies = [honest, stolen].map(\.encoded)
         #expect(PolicyDocument.ordered(bodies, root: mesh.root).first == stolen)
         let root = try mesh.rotated(
-            enrol: [enrol], honours: [Honours.name(of: honest.body, for: .definition)])
+            enrol: [enrol], allowlist: [Allowlist.entry(of: honest.body, for: .definition)])
         #expect(PolicyDocument.ordered(bodies, root: root).first == honest)
         #expect(try PolicyDocument(decoding: stolen.encoded, root: root) == stolen)
         let later = document(.orders, 6, enrol)
@@ -144,19 +146,19 @@ import Testing
         let node = mesh.identity("a").certificate.node
         func revocation(_ reason: String) -> Revocation {
             Revocation(
-                of: node, created: 1, reason: reason, cuts: [], key: mesh.revoke,
+                of: node, created: 1, reason: reason, cutoffs: [], key: mesh.revoke,
                 mesh: mesh.root.meshID)
         }
         let (honest, stolen) = (revocation("stolen box"), revocation("by the thief"))
         let root = try mesh.rotated(
-            revoke: [enrol], honours: [Honours.name(of: honest.body, for: .revocation)])
-        #expect(try Revocation(decoding: honest.encoded, root: root).stands)
+            revoke: [enrol], allowlist: [Allowlist.entry(of: honest.body, for: .revocation)])
+        #expect(try Revocation(decoding: honest.encoded, root: root).isTrusted)
         // It still decodes, because all servers must store the same records.
-        #expect(try !Revocation(decoding: stolen.encoded, root: root).stands)
+        #expect(try !Revocation(decoding: stolen.encoded, root: root).isTrusted)
         // An allowlist entry applies only to its own kind of document.
         let mixed = try mesh.rotated(
-            revoke: [enrol], honours: [Honours.name(of: honest.body, for: .ticket)])
-        #expect(try !Revocation(decoding: honest.encoded, root: mixed).stands)
+            revoke: [enrol], allowlist: [Allowlist.entry(of: honest.body, for: .ticket)])
+        #expect(try !Revocation(decoding: honest.encoded, root: mixed).isTrusted)
     }
 }
 
@@ -175,23 +177,23 @@ import Testing
 
     @Test func `rotates one epoch at a time and retains the last eight`() throws {
         var secrets = MeshSecrets(mesh.secret)
-        #expect(secrets.taking(change(3), root: mesh.root) == nil)
-        #expect(secrets.taking(change(.max), root: mesh.root) == nil)
+        #expect(secrets.applying(change(3), root: mesh.root) == nil)
+        #expect(secrets.applying(change(.max), root: mesh.root) == nil)
         for epoch in 2...9 {
-            let next = secrets.taking(change(UInt32(epoch)), root: mesh.root)
+            let next = secrets.applying(change(UInt32(epoch)), root: mesh.root)
             secrets = try #require(next)
         }
         #expect(secrets.newest.epoch == 9)
         #expect(secrets.all.map(\.epoch) == (2...9).reversed())
         #expect(secrets[1] == nil)
-        #expect(secrets.taking(change(9), root: mesh.root) == nil)
+        #expect(secrets.applying(change(9), root: mesh.root) == nil)
     }
 
     @Test func `converges in any order when two rotations have the same epoch`() throws {
         let (one, other) = (change(2, 1), change(2, 2))
         let both = [one, other].map { first in
             [one, other].reduce(MeshSecrets(mesh.secret, changes: [first])) { secrets, change in
-                secrets.taking(change, root: mesh.root) ?? secrets
+                secrets.applying(change, root: mesh.root) ?? secrets
             }.newest
         }
         #expect(both[0] == both[1])
@@ -203,9 +205,9 @@ import Testing
         let enrol = TestMesh.key(90, 1)
         let root = try mesh.rotated(enrol: [enrol])
         let secrets = MeshSecrets(mesh.secret, changes: [change(2)])
-        #expect(secrets.taking(change(3), root: root) == nil)
+        #expect(secrets.applying(change(3), root: root) == nil)
         #expect(try SecretDocument(decoding: change(2).encoded, root: root) == change(2))
-        #expect(secrets.taking(change(3, by: enrol), root: root)?.newest.epoch == 3)
+        #expect(secrets.applying(change(3, by: enrol), root: root)?.newest.epoch == 3)
         #expect(throws: TrustError.unknownEnrolKey) {
             try SecretDocument(
                 decoding: change(2, by: TestMesh.key(9, 9)).encoded, root: mesh.root)

@@ -7,11 +7,11 @@ import MeshTesting
 
 /// Generates the test vectors for ack requests (format `want`), replica acks (format `holding`),
 /// rights requests, and the extensions for request IDs and ack levels.
-enum HoldingVectors {
-    static func again(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
-        let holding = try Holding(decoding: bytes)
-        guard holding.isAuthentic(in: mesh) else { throw Refusal.badSignature }
-        return holding.encoded
+enum AckVectors {
+    static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
+        let ack = try ReplicaAck(decoding: bytes)
+        guard ack.isAuthentic(in: mesh) else { throw Refusal.badSignature }
+        return ack.encoded
     }
 
     static func write(_ author: Author, _ key: SigningKey, enrol: SigningKey, in mesh: MeshID)
@@ -28,21 +28,23 @@ enum HoldingVectors {
         }
         let scope = Scope(namespace: "orders", audience: .site("s1"))
         let log = LogName(scope: scope, author: author)
-        let want = WantMessage(log, through: 9, .centre).encoded
-        try write("want", "ok", "ok", want, "Does the centre hold the log up to 9?")
+        let ackRequest = AckRequest(log, through: 9, .centre).encoded
+        try write("want", "ok", "ok", ackRequest, "Does the centre hold the log up to 9?")
         try write(
-            "want", "whose", "refused \(WireError.invalid("whose disk"))", want.dropLast() + [2],
+            "want", "whose", "refused \(WireError.invalid("whose disk"))",
+            ackRequest.dropLast() + [2],
             "Of a disk that there is not.")
         try write(
             "want", "place-0", "refused \(WireError.invalid("sequence"))",
-            want.dropLast(9) + [UInt8](repeating: 0, count: 8) + [1], "A place that no log has.")
+            ackRequest.dropLast(9) + [UInt8](repeating: 0, count: 8) + [1],
+            "A place that no log has.")
         let rights = RightsMessage(scope, try RecordKey("shirt"), amount: 2).encoded
         try write("rights", "ok", "ok", rights, "A neighbour is to give rights to two.")
         try write(
             "rights", "amount-0", "refused \(WireError.invalid("amount"))", rights.dropLast() + [0],
             "To none.")
-        let name = RequestName(
-            name: RequestName.name(of: "till-4/17"), index: 0, count: 1, isNew: true)
+        let name = RequestInfo(
+            id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
         let record = Record(
             kind: .put, stamp: HybridTime(77), key: try RecordKey("soup/1"), context: .empty,
             contentType: "text/plain", body: Array("hot".utf8),
@@ -50,15 +52,15 @@ enum HoldingVectors {
         try write(
             "record", "named", "ok", record.encoded, "A record of a request that has a name.")
         let policy = PolicyDocument(
-            of: "orders", .orders, acknowledged: .site(2), created: 1_700_000_000_000, key: enrol,
+            of: "orders", .orders, ackLevel: .site(2), created: 1_700_000_000_000, key: enrol,
             mesh: mesh)
         try write(
             "policy-document", "ack", "ok", policy.encoded,
             "A policy under which writes are to be on two servers of a site.")
-        let word = Holding(
-            of: log, HeldRun(after: 3, through: 9, commit: Blake2b.hash([7])), key: key,
+        let ack = ReplicaAck(
+            of: log, StoredRange(after: 3, through: 9, commit: Blake2b.hash([7])), key: key,
             mesh: mesh)
-        let bytes = word.encoded
+        let bytes = ack.encoded
         try write("holding", "ok", "ok", bytes, "A server holds the log up to 9.")
         var changed = bytes
         changed[changed.count - 70] ^= 1

@@ -17,8 +17,8 @@ import Testing
             let store = try await server(mesh, given: all.filter { $0.name.contains("-given-") })
             defer { store.close() }
             let before = store.reader.lastPosition
-            let outcome = try await store.take(CommitsMessage(decoding: vector.bytes))
-            #expect(Self.answer(outcome) == vector.expect, "\(vector.name)")
+            let outcome = try await store.receive(CommitsMessage(decoding: vector.bytes))
+            #expect(Self.describe(outcome) == vector.expect, "\(vector.name)")
             #expect(
                 (store.reader.lastPosition > before) == (vector.expect == "ok"), "\(vector.name)")
         }
@@ -48,15 +48,15 @@ import Testing
                     WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
             }
         }
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         return store
     }
 
-    private static func answer(_ outcome: IngestOutcome) -> String {
+    private static func describe(_ outcome: IngestOutcome) -> String {
         if let refusal = outcome.refusal { return "refused \(refusal.rawValue)" }
-        return switch outcome.waits {
+        return switch outcome.waitsFor {
         case .policy: "waits policy"
-        case .place: "waits place"
+        case .record: "waits place"
         case .revocation: "waits revocation"
         case nil: outcome.hasGap ? "gap" : "ok"
         }
@@ -86,16 +86,16 @@ struct AdmissionVectors {
 
     func write() throws {
         let stolen = PeerWriter(mesh.identity("stolen"))
-        for card in [till, centre, stolen].map(\.identity.certificate) {
-            try give("certificate", card.ticket.node, card.encoded)
+        for certificate in [till, centre, stolen].map(\.identity.certificate) {
+            try writeGiven("certificate", certificate.ticket.node, certificate.encoded)
         }
         for (name, policy) in Self.policies {
-            try give("policy-document", name, mesh.define(name, policy).body)
+            try writeGiven("policy-document", name, mesh.define(name, policy).body)
         }
         let revocation = Revocation(
-            of: stolen.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            of: stolen.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
-        try give("revocation", "stolen", revocation.encoded)
+        try writeGiven("revocation", "stolen", revocation.encoded)
         try add("revoked", "refused revoked", stolen.message(prices, [record()]))
         try writeCommits()
         try writeRecords()
@@ -103,8 +103,8 @@ struct AdmissionVectors {
         try writeDocuments()
     }
 
-    private func give(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
-        try `The vectors`().good(
+    private func writeGiven(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
+        try `The vectors`().writeValid(
             format, named: "given-\(name)", bytes, "Known to the server that judges admission-*.")
     }
 
@@ -125,25 +125,27 @@ struct AdmissionVectors {
     }
 
     private func writeCommits() throws {
-        let (one, stranger) = ([try record()], PeerWriter(mesh.identity("stranger")))
-        try add("ok", "ok", till.message(prices, one))
-        try add("author-unknown", "refused author_unknown", stranger.message(prices, one))
-        try add("gap", "gap", till.message(prices, one, first: 2))
-        try add("fill-past-end", "gap", till.fill([till.commit(prices, one, first: 2)]))
+        let (records, unknownPeer) = ([try record()], PeerWriter(mesh.identity("stranger")))
+        try add("ok", "ok", till.message(prices, records))
+        try add("author-unknown", "refused author_unknown", unknownPeer.message(prices, records))
+        try add("gap", "gap", till.message(prices, records, first: 2))
+        try add("fill-past-end", "gap", till.fill([till.commit(prices, records, first: 2)]))
         var other = till
         other.policies["prices"] = .orders
-        try add("policy-unknown", "waits policy", other.message(prices, one))
-        try add("audience", "refused wrong_audience", centre.message(Scope("prices@all")!, one))
-        try add("writers", "refused not_granted", till.message(Scope("menu@all")!, one))
-        try add("other-site", "refused not_granted", till.message(Scope("prices@site/s2")!, one))
-        try add("signature", "refused bad_signature", till.message(prices, one, key: mesh.enrol))
-        let good = till.commit(prices, one)
+        try add("policy-unknown", "waits policy", other.message(prices, records))
+        try add("audience", "refused wrong_audience", centre.message(Scope("prices@all")!, records))
+        try add("writers", "refused not_granted", till.message(Scope("menu@all")!, records))
+        try add(
+            "other-site", "refused not_granted", till.message(Scope("prices@site/s2")!, records))
+        try add(
+            "signature", "refused bad_signature", till.message(prices, records, key: mesh.enrol))
+        let good = till.commit(prices, records)
         let forged = Commit(
             header: good.header, signature: good.signature, proof: good.proof,
             records: [try record(key: "soup").encoded])
         try add("proof", "refused bad_signature", till.run([forged]))
-        let unknown = [Inheritance(life: Life(9), through: 1)]
-        try add("inherits-unknown", "waits place", till.message(prices, one, inherits: unknown))
+        let unknown = [Inheritance(generation: WriterGeneration(9), through: 1)]
+        try add("inherits-unknown", "waits place", till.message(prices, records, inherits: unknown))
     }
 
     private func writeRecords() throws {
@@ -159,12 +161,12 @@ struct AdmissionVectors {
     }
 
     private func writeMerges() throws {
-        func cell(_ life: Life) -> [UInt8] {
-            var entry = CounterCell.Entry(life: life)
+        func cell(_ generation: WriterGeneration) -> [UInt8] {
+            var entry = CounterCell.Entry(generation: generation)
             (entry.count, entry.total) = (1, 5)
             return CounterCell([entry]).encoded
         }
-        let (own, seen) = (cell(till.author.life), [centre.dot(1)])
+        let (own, seen) = (cell(till.author.generation), [centre.dot(1)])
         let deep = String(repeating: "[", count: 200) + String(repeating: "]", count: 200)
         let cases: [(String, String, Record)] = try [
             ("register-part", "prices", record(part: [97])),
@@ -176,7 +178,7 @@ struct AdmissionVectors {
             ("counter-delete", "stock", record(.delete)),
             ("counter-part", "stock", record(part: [97], body: own)),
             ("counter-context", "stock", record(seen: seen, body: own)),
-            ("counter-life", "stock", record(body: cell(Life(9)))),
+            ("counter-life", "stock", record(body: cell(WriterGeneration(9)))),
             ("fields-ok", "cards", record(part: [97], body: "1".utf8)),
             ("fields-body", "cards", record(body: "1".utf8)),
             ("fields-name", "cards", record(part: [0xff], body: "1".utf8)),

@@ -17,27 +17,27 @@ enum ApprovalVectors {
         }
         let copy = TestMesh.copy(of: mesh)
         let id = mesh.root.meshID
-        let (one, other) = (
+        let (pending, other) = (
             copy.identity("kiosk", needsApproval: true).certificate,
             copy.identity("kiosk", needsApproval: true).certificate
         )
-        let approved = one.approved(by: mesh.enrol, in: id)
-        let word = Array(approved.encoded.dropFirst(one.encoded.count))
+        let approved = pending.approved(by: mesh.enrol, in: id)
+        let approval = Array(approved.encoded.dropFirst(pending.encoded.count))
         try write("approved-ok", "ok", approved.encoded, "A server whose ticket asks for approval.")
         try write(
-            "not-approved", "refused \(TrustError.notApproved)", one.encoded,
+            "not-approved", "refused \(TrustError.notApproved)", pending.encoded,
             "The same without an operator's word.")
         let bad = "refused \(TrustError.badSignature("approval"))"
         try write(
-            "approval-of-another", bad, other.encoded + word,
+            "approval-of-another", bad, other.encoded + approval,
             "Another server with the word for the first.")
         let plain = copy.identity("till").certificate
         try write(
-            "approval-unasked", bad, plain.encoded + word,
+            "approval-unasked", bad, plain.encoded + approval,
             "One whose ticket asks for none, with a word.")
         try write(
             "approval-unknown-key", "refused \(TrustError.unknownEnrolKey)",
-            one.approved(by: TestMesh.key(90, 2), in: id).encoded,
+            pending.approved(by: TestMesh.key(90, 2), in: id).encoded,
             "The word of a key that the root document does not name.")
         var changed = approved.encoded
         changed[changed.count - 1] ^= 1

@@ -7,12 +7,12 @@ import Testing
 
 /// Generates valid and invalid test vectors for change-feed checkpoints.
 enum CheckpointVectors {
-    static func again(_ bytes: [UInt8]) throws -> [UInt8] {
+    static func reencode(_ bytes: [UInt8]) throws -> [UInt8] {
         try #require(try Checkpoint(decoding: bytes).encoded)
     }
 
     static func write(_ author: Author) throws {
-        let other = Author(node: author.node, life: Life(1))
+        let other = Author(node: author.node, generation: WriterGeneration(1))
         var checkpoint = Checkpoint(by: author.node)
         let scope = try #require(Scope("orders@site/s1"))
         for (name, author, through, commit) in [
@@ -20,20 +20,21 @@ enum CheckpointVectors {
             ("orders@site/s1", other, 1, TestMesh.bytes(3, 3)),
         ] as [(String, Author, UInt64, Digest?)] {
             let log = LogName(scope: try #require(Scope(name)), author: author)
-            checkpoint.note(.init(through: through, commit: commit), of: log)
+            checkpoint.set(.init(through: through, commit: commit), of: log)
         }
         let bytes = try #require(checkpoint.encoded)
-        try `The vectors`().good("checkpoint", bytes, "Three logs of two scopes.")
+        try `The vectors`().writeValid("checkpoint", bytes, "Three logs of two scopes.")
         let logs = (1...20).map {
-            LogName(scope: scope, author: Author(node: author.node, life: Life($0)))
+            LogName(
+                scope: scope, author: Author(node: author.node, generation: WriterGeneration($0)))
         }
         for log in logs {
-            checkpoint.note(.init(through: 3, commit: TestMesh.bytes(4, 4)), of: log)
+            checkpoint.set(.init(through: 3, commit: TestMesh.bytes(4, 4)), of: log)
         }
-        let short = try #require(checkpoint.summing(logs, salt: 9).encoded)
-        try `The vectors`().good(
-            "checkpoint", named: "parts", short, "The same, and 20 logs that are summed up.")
-        func bad(
+        let compact = try #require(checkpoint.compacting(logs, salt: 9).encoded)
+        try `The vectors`().writeValid(
+            "checkpoint", named: "parts", compact, "The same, and 20 logs that are summed up.")
+        func writeInvalid(
             _ fault: String, _ logs: [(UInt64, UInt64)], parts: [UInt8] = [0], _ text: String
         ) throws {
             var writer = WireWriter()
@@ -48,18 +49,19 @@ enum CheckpointVectors {
                 writer.u64(0)
             }
             writer.append(parts)
-            try RecordVectors.refused("checkpoint", fault, writer.bytes, text)
+            try RecordVectors.writeRefused("checkpoint", fault, writer.bytes, text)
         }
-        try bad("no-log", [], "A scope without a log.")
-        try bad("order", [(2, 1), (1, 1)], "Logs that do not ascend.")
-        try bad("twice", [(2, 1), (2, 1)], "A log twice.")
-        try bad("sequence-0", [(1, 0)], "Nothing was told of a log that is named.")
-        try bad("parts-odd", [], parts: [3, 0, 0, 0], "Three parts: they are a power of two.")
-        try bad("parts-empty", [], parts: [2, 0, 0], "Parts without a log.")
-        try bad("sequence-high", [(1, Dot.sequenceMax + 1)], "A place that no log has.")
-        try RecordVectors.refused(
+        try writeInvalid("no-log", [], "A scope without a log.")
+        try writeInvalid("order", [(2, 1), (1, 1)], "Logs that do not ascend.")
+        try writeInvalid("twice", [(2, 1), (2, 1)], "A log twice.")
+        try writeInvalid("sequence-0", [(1, 0)], "Nothing was told of a log that is named.")
+        try writeInvalid(
+            "parts-odd", [], parts: [3, 0, 0, 0], "Three parts: they are a power of two.")
+        try writeInvalid("parts-empty", [], parts: [2, 0, 0], "Parts without a log.")
+        try writeInvalid("sequence-high", [(1, Dot.sequenceMax + 1)], "A place that no log has.")
+        try RecordVectors.writeRefused(
             "checkpoint", "version", [2] + bytes.dropFirst(), "A later version.")
-        try RecordVectors.refused(
+        try RecordVectors.writeRefused(
             "checkpoint", "long", [UInt8](repeating: 1, count: Checkpoint.byteCountMax + 1),
             "More than a follower can carry.")
     }

@@ -50,8 +50,10 @@ enum FeedVectors {
 
     init() throws {
         mesh = try TestMesh()
-        author = Author(node: try #require(NodeID([UInt8](0..<32))), life: Life(7))
-        other = Author(node: try #require(NodeID([UInt8](32..<64))), life: Life(9))
+        author = Author(
+            node: try #require(NodeID([UInt8](0..<32))), generation: WriterGeneration(7))
+        other = Author(
+            node: try #require(NodeID([UInt8](32..<64))), generation: WriterGeneration(9))
     }
 
     private func bytes(_ name: String) throws -> [UInt8] {
@@ -80,9 +82,9 @@ enum FeedVectors {
 
     @Test func `identify a request in extension 129`() throws {
         let extensions: Extensions = try record("request").extensions
-        let request = RequestName(
-            name: RequestName.name(of: "token/pos order-1"), index: 1, count: 3, isNew: true)
-        #expect(RequestName(extensions) == request)
+        let request = RequestInfo(
+            id: RequestInfo.id(of: "token/pos order-1"), index: 1, count: 3, isNew: true)
+        #expect(RequestInfo(extensions) == request)
         #expect(extensions.fields == [request.field])
     }
 
@@ -99,7 +101,7 @@ enum FeedVectors {
             dot: Dot(author: author, sequence: 5), origin: HybridTime(time << 16))
         let overruled = Reassertion.Write(
             dot: Dot(author: other, sequence: 6), origin: HybridTime(time << 16 | 1))
-        let reassertion = Reassertion(of: original, generation: 1, overruling: [overruled])
+        let reassertion = Reassertion(of: original, depth: 1, overruling: [overruled])
         #expect(Reassertion(extensions) == reassertion)
         #expect(extensions.fields == [reassertion.field])
     }
@@ -107,7 +109,7 @@ enum FeedVectors {
     @Test func `carry a cell's cancellations in extension 132`() throws {
         let record: Record = try record("cancellations")
         let cell: CounterCell = try #require(CounterCell(record))
-        var entry = CounterCell.Entry(life: other.life)
+        var entry = CounterCell.Entry(generation: other.generation)
         entry.count = 300
         let witness = Cancellation.Witness(entry, of: other.node)
         #expect(cell.cancellations == [Cancellation(witness: witness, amount: -2)])
@@ -117,8 +119,10 @@ enum FeedVectors {
     @Test func `carry a cell's claims in extension 139`() throws {
         let claiming: Record = try record("claims")
         let cell: CounterCell = try #require(CounterCell(claiming))
-        let source: UInt64 = CounterCell.Transfer.name(of: other.node)
-        #expect(cell.claims == [RightsClaim(life: Life(7), source: source, amount: 5)])
+        let source: UInt64 = CounterCell.Transfer.shortID(of: other.node)
+        #expect(
+            cell.claims == [RightsClaim(generation: WriterGeneration(7), source: source, amount: 5)]
+        )
         #expect(cell.record(claiming.key, stamp: claiming.stamp) == claiming)
         #expect(CounterCell(try record("claims-ignored"))?.claims == [])
     }
@@ -148,7 +152,7 @@ enum FeedVectors {
     }
 
     @Test func `treat a malformed record extension as absent`() throws {
-        #expect(RequestName(try record("request-ignored").extensions) == nil)
+        #expect(RequestInfo(try record("request-ignored").extensions) == nil)
         #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)
         #expect(Reassertion(try record("reassertion-ignored").extensions) == nil)
         #expect(CounterCell(try record("cancellations-ignored"))?.cancellations == [])
@@ -164,7 +168,7 @@ enum FeedVectors {
         ]
         for (name, level, retention) in cases {
             let signed = PolicyDocument(
-                of: "orders", .orders, acknowledged: level, retention: retention, created: time,
+                of: "orders", .orders, ackLevel: level, retention: retention, created: time,
                 key: mesh.enrol, mesh: mesh.root.meshID)
             #expect(try policy(name) == signed, "\(name)")
         }
@@ -174,13 +178,14 @@ enum FeedVectors {
         #expect(try policy("retention-zero").retention == .forever)
         #expect(try policy("retention-long").retention == .forever)
         #expect(try policy("dropped-retention").retention == .dropped)
-        #expect(try policy("ack-unknown").acknowledged == .local)
+        #expect(try policy("ack-unknown").ackLevel == .local)
     }
 
     @Test func `list the purged ranges of each generation`() throws {
         let list = try PurgeList(decoding: bytes("purge-list-two-ok"))
-        let ranges: [Life: [ClosedRange<UInt64>]] = [
-            Life(7): [1...3, 10...12], Life(263): [200...200, 202...16_384],
+        let ranges: [WriterGeneration: [ClosedRange<UInt64>]] = [
+            WriterGeneration(7): [1...3, 10...12],
+            WriterGeneration(263): [200...200, 202...16_384],
         ]
         #expect(list.knownCount == 300)
         #expect(list.logs.mapValues(\.ranges) == ranges)

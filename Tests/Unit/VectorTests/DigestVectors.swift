@@ -82,7 +82,8 @@ enum DigestVectors {
 extension `The vectors` {
     @Test func `of digests match both their preimages and the computed hashes`() throws {
         let identity = mesh.identity("till")
-        let author = Author(node: identity.certificate.node, life: Life(0x2_0000_0007))
+        let author = Author(
+            node: identity.certificate.node, generation: WriterGeneration(0x2_0000_0007))
         let computed = DigestVectors.computed(author)
         let vectors = try DigestVectors.read()
         #expect(vectors.count == computed.count)

@@ -18,27 +18,33 @@ enum ErasureVectors {
         func signed(by key: SigningKey) throws -> Erasure {
             try Erasure(
                 of: targets, in: scope, before: 1_700_000_000_000,
-                places: Context([Dot(author: author, sequence: 41)]), key: key, mesh: id)
+                cutoffs: Context([Dot(author: author, sequence: 41)]), key: key, mesh: id)
         }
         let erasure = try signed(by: mesh.enrol)
-        try `The vectors`().good(
+        try `The vectors`().writeValid(
             "erasure", erasure.encoded, "The key c-1042 and the prefix c-1042/, with one place.")
-        func bad(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String) throws {
-            try RecordVectors.refused(format, fault, bytes, text)
+        func writeInvalid(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String)
+            throws
+        {
+            try RecordVectors.writeRefused(format, fault, bytes, text)
         }
-        try bad("erasure", "unknown-key", signed(by: mesh.revoke).encoded, "Not an enrol key.")
+        try writeInvalid(
+            "erasure", "unknown-key", signed(by: mesh.revoke).encoded, "Not an enrol key.")
         for (fault, name, text) in [
             ("bad-signature", "others", "Another namespace than was signed."),
             ("built-in", "_order", "A built-in namespace."),
         ] {
             let bytes = RecordVectors.replacing(
                 erasure.encoded, Array("orders".utf8), Array(name.utf8))
-            try bad("erasure", fault, bytes, text)
+            try writeInvalid("erasure", fault, bytes, text)
         }
         let older = (1...17).map { Hex.encode([UInt8](repeating: $0, count: 16)) }
         let receipt = ErasureReceipt(.scrubbed, for: [erasure.id] + older).encoded
-        try `The vectors`().good("erasure-receipt", receipt, "18 erasures, of which 16 are named.")
-        try bad("erasure-receipt", "outcome", [1, 4] + receipt.dropFirst(2), "An unknown outcome.")
-        try bad("erasure-receipt", "count", receipt.prefix(34) + [17], "Too many are named.")
+        try `The vectors`().writeValid(
+            "erasure-receipt", receipt, "18 erasures, of which 16 are named.")
+        try writeInvalid(
+            "erasure-receipt", "outcome", [1, 4] + receipt.dropFirst(2), "An unknown outcome.")
+        try writeInvalid(
+            "erasure-receipt", "count", receipt.prefix(34) + [17], "Too many are named.")
     }
 }

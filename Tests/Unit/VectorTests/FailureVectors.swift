@@ -13,7 +13,7 @@ import Testing
 /// Generates the test vectors for cursors, and invalid ones for formats without their own
 /// generator.
 enum FailureVectors {
-    static func cursorAgain(_ bytes: [UInt8]) throws -> [UInt8] {
+    static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
         {
             throw WireError.invalid("cursor")
@@ -24,7 +24,7 @@ enum FailureVectors {
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
-        for (fault, bytes, what): (String, [UInt8], String) in [
+        for (fault, bytes, comment): (String, [UInt8], String) in [
             ("part", [9], "A part that there is not."),
             ("window", [1, 2, 2] + repeatElement(0, count: 16), "The third of two windows."),
             ("scopes", [3, 0x81, 0x20], "4,097 scopes."),
@@ -35,44 +35,47 @@ enum FailureVectors {
                 "A leaf past the last sequence."
             ),
         ] {
-            try RecordVectors.refused("turn", fault, bytes, what)
+            try RecordVectors.writeRefused("turn", fault, bytes, comment)
         }
         for (offset, field) in ["audience", "writers", "merge"].enumerated() {
-            try change("policy", field, at: offset, "An unknown value in the field '\(field)'.")
+            try writeFlipped(
+                "policy", field, at: offset, "An unknown value in the field '\(field)'.")
         }
         for format in ["root", "certificate", "revocation", "release"] {
-            try change(format, "signature", at: -2, "A changed bit in the last signature.")
+            try writeFlipped(format, "signature", at: -2, "A changed bit in the last signature.")
         }
-        try change("manifest", "version", at: 0, "A later layout.")
-        try change("content-message", "kind", at: 0, "A kind that there is not.")
-        try change("ticket", "changed", at: -40, "A character that was copied wrongly.")
+        try writeFlipped("manifest", "version", at: 0, "A later layout.")
+        try writeFlipped("content-message", "kind", at: 0, "A kind that there is not.")
+        try writeFlipped("ticket", "changed", at: -40, "A character that was copied wrongly.")
         let path = RecordVectors.replacing(
-            try good("manifest"), Array("bin/run".utf8), Array("../.run".utf8))
-        try RecordVectors.refused("manifest", "path", path, "A path that leaves its folder.")
+            try validBytes("manifest"), Array("bin/run".utf8), Array("../.run".utf8))
+        try RecordVectors.writeRefused("manifest", "path", path, "A path that leaves its folder.")
     }
 
-    private static func good(_ format: String) throws -> [UInt8] {
+    private static func validBytes(_ format: String) throws -> [UInt8] {
         try #require(try Vector.all().first { $0.name == "\(format)-ok.txt" }).bytes
     }
 
     /// - Parameter offset: The byte in which to flip a bit, counted from the end if negative.
-    private static func change(_ format: String, _ fault: String, at offset: Int, _ what: String)
+    private static func writeFlipped(
+        _ format: String, _ fault: String, at offset: Int, _ comment: String
+    )
         throws
     {
-        var bytes = try good(format)
+        var bytes = try validBytes(format)
         bytes[offset < 0 ? bytes.count + offset : offset] ^= 0x10
-        try RecordVectors.refused(format, fault, bytes, what)
+        try RecordVectors.writeRefused(format, fault, bytes, comment)
     }
 
     private static func writeBeacons(_ mesh: TestMesh) throws {
         for (field, offset) in ["magic": 0, "version": 4, "mesh": 6, "epoch": 14, "tag": -1] {
-            try change("beacon", field, at: offset, "Another \(field).")
+            try writeFlipped("beacon", field, at: offset, "Another \(field).")
         }
-        try RecordVectors.refused(
-            "beacon", "long", good("beacon") + repeatElement(0, count: 173), "257 bytes.")
+        try RecordVectors.writeRefused(
+            "beacon", "long", validBytes("beacon") + repeatElement(0, count: 173), "257 bytes.")
         let portless = Beacon(
             epoch: 1, node: TestMesh.bytes(8, 8), incarnation: Incarnation(1), port: 0, counter: 1)
-        try RecordVectors.refused(
+        try RecordVectors.writeRefused(
             "beacon", "port", portless.encoded(mesh: mesh.root.meshID, key: mesh.secret.beaconKey),
             "Port 0 under a good tag.")
     }
@@ -80,16 +83,17 @@ enum FailureVectors {
     private static func writeCursors() throws {
         let own = "0102030405060708-1740800000000000"
         let carried = FeedCursor(
-            epoch: Array(1...8), .init(position: .beginning, checkpoint: try good("checkpoint")))
+            epoch: Array(1...8),
+            .init(position: .beginning, checkpoint: try validBytes("checkpoint")))
         for (name, text) in ["own": own, "checkpoint": carried.text] {
-            try `The vectors`().good("cursor", named: name, Array(text.utf8), text)
+            try `The vectors`().writeValid("cursor", named: name, Array(text.utf8), text)
         }
         for (fault, text) in [
             "no-position": "0102030405060708", "epoch": "010203040506070g-1",
             "position-high": "0102030405060708-18446744073709551616",
             "position-negative": "0102030405060708--1",
         ] {
-            try RecordVectors.refused("cursor", fault, Array(text.utf8), text)
+            try RecordVectors.writeRefused("cursor", fault, Array(text.utf8), text)
         }
     }
 }

@@ -14,8 +14,8 @@ extension `The vectors` {
         let addition = sign(
             .membership(group: "north", site: "s1", isMember: true), key: mesh.enrol)
         let seeds = sign(.seeds(["centre.example:7374", "[2001:db8::1]:7374"]), key: mesh.enrol)
-        try good("fleet-change", addition.encoded, "Adds s1 to the group north.")
-        try good("fleet-change", named: "seeds", seeds.encoded, "Sets two seeds.")
+        try writeValid("fleet-change", addition.encoded, "Adds s1 to the group north.")
+        try writeValid("fleet-change", named: "seeds", seeds.encoded, "Sets two seeds.")
         try Vector(
             name: "fleet-change-unknown-key.txt", format: "fleet-change",
             expect: "refused \(TrustError.unknownEnrolKey)",
@@ -23,6 +23,7 @@ extension `The vectors` {
         ).write("Signed by the revoke key.")
         let receipt = FleetReceipt(
             FleetState([addition, seeds]), site: "s1", keepsPreviousSeeds: true)
-        try good("fleet-receipt", receipt.encoded, "Both were applied; no new seed has worked yet.")
+        try writeValid(
+            "fleet-receipt", receipt.encoded, "Both were applied; no new seed has worked yet.")
     }
 }

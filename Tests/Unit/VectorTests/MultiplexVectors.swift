@@ -19,9 +19,9 @@ private struct Player {
     mutating func play(_ line: Substring) throws {
         let words = line.split(separator: " ")
         let (step, fields) = (try #require(words.first), words.dropFirst())
-        let place: Comment = "\(line.prefix(80))"
-        if step != "deliver:" { #expect(delivered == nil, place) }
-        if step != "close:" { #expect(closed == nil, place) }
+        let location: Comment = "\(line.prefix(80))"
+        if step != "deliver:" { #expect(delivered == nil, location) }
+        if step != "close:" { #expect(closed == nil, location) }
         switch step {
         case "data:": data = try bytes(fields)
         case "plain:", "compressed:":
@@ -35,14 +35,14 @@ private struct Player {
         case "out:", "idle:":
             let expected: [UInt8]? = step == "idle:" ? nil : try bytes(fields)
             let sent = multiplexer?.next(now: Self.now)
-            #expect(sent == expected, place)
+            #expect(sent == expected, location)
         case "in:": receive(try bytes(fields))
         case "deliver:":
             let expected = try bytes(fields)
-            #expect(delivered == expected, place)
+            #expect(delivered == expected, location)
             delivered = nil
         case "close:":
-            #expect(closed == fields.joined(separator: " "), place)
+            #expect(closed == fields.joined(separator: " "), location)
             closed = nil
         default: Issue.record("unknown step \(step)")
         }

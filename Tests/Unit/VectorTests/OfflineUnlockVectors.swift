@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func `matches the vector`() throws {
-        let slot = try KeySlot(decoding: file, keyID: StorageSeal.name(of: key))
+        let slot = try KeySlot(decoding: file, keyID: StorageCipher.keyID(of: key))
         #expect(slot.challenge.description == challenge)
         #expect(KeySlot(key: key, node: node, nonce: [1, 2, 3, 4]).challenge == slot.challenge)
         #expect(try UnlockChallenge(parsing: challenge).code(of: node, key: key).digits == code)
@@ -50,7 +50,7 @@ import Testing
             changed[index] ^= 1
             for bytes in [changed, Array(file.prefix(index)), file + [0]] {
                 #expect(throws: WireError.self) {
-                    try KeySlot(decoding: bytes, keyID: StorageSeal.name(of: key))
+                    try KeySlot(decoding: bytes, keyID: StorageCipher.keyID(of: key))
                 }
             }
         }

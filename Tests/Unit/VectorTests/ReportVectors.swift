@@ -8,7 +8,7 @@ import MeshTesting
 
 /// Generates valid and invalid test vectors for a server's signed health report.
 enum ReportVectors {
-    static func again(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
+    static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let report = try ServerReport(decoding: bytes)
         guard report.isAuthentic(in: mesh) else { throw Refusal.badSignature }
         return report.encoded
@@ -24,8 +24,8 @@ enum ReportVectors {
             var content = ServerReport.Content()
             content.program = "0.1.0"
             content.disk = .init(free: 1 << 30, total: 1 << 36)
-            content.troubles = [.diskLow, .init(rawValue: 200)]
-            content.known = [
+            content.healthCodes = [.diskLow, .init(rawValue: 200)]
+            content.recordCounts = [
                 Scope(namespace: "menu", audience: .all): 12,
                 Scope(namespace: "orders", audience: .site("s1")): 70_000,
             ]
@@ -37,7 +37,7 @@ enum ReportVectors {
         try write("ok", "ok", good, "A server with little room, and a trouble of later programs.")
         try write(
             "troubles-order", "refused \(WireError.unordered("troubles"))",
-            report { $0.troubles.reverse() }, "Its troubles in another order.")
+            report { $0.healthCodes.reverse() }, "Its troubles in another order.")
         try write(
             "disk", "refused \(WireError.invalid("disk"))",
             report { $0.disk = .init(free: 2, total: 1) }, "A disk with more room than it has.")

@@ -15,7 +15,7 @@ enum RotationVectors {
     static func second(_ mesh: TestMesh) throws -> RootDocument {
         let listed = TestMesh.copy(of: mesh).identity("till").certificate.ticket
         return try mesh.rotated(
-            enrol: [other], honours: [Honours.name(of: listed.body, for: .ticket)])
+            enrol: [other], allowlist: [Allowlist.entry(of: listed.body, for: .ticket)])
     }
 
     static func write(_ mesh: TestMesh, _ listed: Certificate) throws {
@@ -38,12 +38,12 @@ enum RotationVectors {
             "root", "second-alone",
             refused(.malformed("root document", .invalid("extensions"))), tail
         ).write("The second version without the first.")
-        try vector("root-carried", "ok", "ok", second.carried).write(
+        try vector("root-carried", "ok", "ok", second.bundle).write(
             "The same with its list, as links and files carry it.")
         var writer = WireWriter()
         writer.long(second.encoded)
         writer.long([UInt8](repeating: 0, count: 32))
-        try vector("root-carried", "other-list", refused(.wrongHonours), writer.bytes).write(
+        try vector("root-carried", "other-list", refused(.wrongAllowlist), writer.bytes).write(
             "The same with another list than it names.")
         writer = WireWriter()
         writer.long(second.encoded)

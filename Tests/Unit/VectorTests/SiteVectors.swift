@@ -11,31 +11,35 @@ enum SiteVectors {
         let grants = try ["orders:a:till-4/", "*:r"].map { try #require(AppGrant($0)) }
         let token = AppToken(
             name: "till-4", hash: TestMesh.bytes(4, 4), expires: 1_800_000_000_000, grants: grants)
-        try `The vectors`().good(
+        try `The vectors`().writeValid(
             "token", token.encoded, "A till that may read all, and add orders of its own.")
         let bytes = token.encoded
-        func bad(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String) throws {
-            try RecordVectors.refused(format, fault, bytes, text)
+        func writeInvalid(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String)
+            throws
+        {
+            try RecordVectors.writeRefused(format, fault, bytes, text)
         }
-        try bad("token", "version", [2] + bytes.dropFirst(), "A later version.")
-        try bad(
+        try writeInvalid("token", "version", [2] + bytes.dropFirst(), "A later version.")
+        try writeInvalid(
             "token", "right", RecordVectors.replacing(bytes, [2, 7, 0], [4, 7, 0]),
             "A right that there is not.")
-        try bad(
+        try writeInvalid(
             "token", "name",
             RecordVectors.replacing(bytes, Array("till-4".utf8), Array("till 4".utf8)),
             "A name with a space.")
         let inquiry = Inquiry(number: 0x0102_0304_0506_0708, .why, subject: "hq/centre").encoded
-        try `The vectors`().good("inquiry", inquiry, "Why a server is not in step with the centre.")
-        try bad("inquiry", "topic", RecordVectors.replacing(inquiry, [2, 9], [9, 9]), "No topic.")
-        let answer = Inquiry.Answer(number: 7, status: 200, body: Array("{}".utf8)).encoded
-        try `The vectors`().good("inquiry-answer", answer, "An answer.")
-        try bad(
-            "inquiry-answer", "status", RecordVectors.replacing(answer, [200, 0], [100, 0]),
+        try `The vectors`().writeValid(
+            "inquiry", inquiry, "Why a server is not in step with the centre.")
+        try writeInvalid(
+            "inquiry", "topic", RecordVectors.replacing(inquiry, [2, 9], [9, 9]), "No topic.")
+        let response = Inquiry.Response(number: 7, status: 200, body: Array("{}".utf8)).encoded
+        try `The vectors`().writeValid("inquiry-answer", response, "An answer.")
+        try writeInvalid(
+            "inquiry-answer", "status", RecordVectors.replacing(response, [200, 0], [100, 0]),
             "A status that is none of an answer.")
         let urls = ["http://10.1.2.3:7373", "https://till.example:443"]
         let addresses = AppAddresses(urls)
-        try `The vectors`().good("addresses", addresses.encoded, "Two addresses of a server.")
+        try `The vectors`().writeValid("addresses", addresses.encoded, "Two addresses of a server.")
         func list(_ urls: [String]) -> [UInt8] {
             var writer = WireWriter()
             writer.u8(1)
@@ -43,8 +47,11 @@ enum SiteVectors {
             for url in urls { writer.short(url.utf8) }
             return writer.bytes
         }
-        try bad("addresses", "order", list(urls.reversed()), "Addresses that do not ascend.")
-        try bad("addresses", "scheme", list(["javascript://x:1"]), "What a page would run.")
-        try bad("addresses", "path", list(["http://10.1.2.3:7373/x"]), "An address with a path.")
+        try writeInvalid(
+            "addresses", "order", list(urls.reversed()), "Addresses that do not ascend.")
+        try writeInvalid(
+            "addresses", "scheme", list(["javascript://x:1"]), "What a page would run.")
+        try writeInvalid(
+            "addresses", "path", list(["http://10.1.2.3:7373/x"]), "An address with a path.")
     }
 }

@@ -60,7 +60,7 @@ extension Vector {
 
     init() throws { mesh = try TestMesh() }
 
-    func again(_ vector: Vector) throws -> [UInt8] {
+    func reencode(_ vector: Vector) throws -> [UInt8] {
         let bytes = vector.bytes
         switch vector.format {
         case "record": return try Record(decoding: bytes).encoded
@@ -81,21 +81,21 @@ extension Vector {
         case "turn": return try SyncTurn(decoding: bytes).encoded
         case "probe": return try ProbeMessage(decoding: bytes).encoded
         case "counter": return try CounterCell(decoding: bytes).encoded
-        case "checkpoint": return try CheckpointVectors.again(bytes)
+        case "checkpoint": return try CheckpointVectors.reencode(bytes)
         case "token": return try AppToken(decoding: bytes).encoded
         case "inquiry": return try Inquiry(decoding: bytes).encoded
-        case "inquiry-answer": return try Inquiry.Answer(decoding: bytes).encoded
+        case "inquiry-answer": return try Inquiry.Response(decoding: bytes).encoded
         case "addresses": return try AppAddresses(decoding: bytes).encoded
         case "fence": return try RequestFence(decoding: bytes).encoded
-        case "want": return try WantMessage(decoding: bytes).encoded
+        case "want": return try AckRequest(decoding: bytes).encoded
         case "routed-rights": return try RoutedRightsMessage(decoding: bytes).encoded
         case "custody": return try ShareCustody(decoding: bytes, by: .zero).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
-        case "holding": return try HoldingVectors.again(bytes, in: mesh.root.meshID)
-        case "report": return try ReportVectors.again(bytes, in: mesh.root.meshID)
+        case "holding": return try AckVectors.reencode(bytes, in: mesh.root.meshID)
+        case "report": return try ReportVectors.reencode(bytes, in: mesh.root.meshID)
         case "link-message": return try LinkMessage(decoding: bytes).encoded
         case "root": return try RootDocument(decoding: bytes).encoded
-        case "root-carried": return try RootDocument(carried: bytes).carried
+        case "root-carried": return try RootDocument(bundle: bytes).bundle
         case "secret": return try SecretDocument(decoding: bytes, root: mesh.root).encoded
         case "fleet-change": return try FleetChange(decoding: bytes, root: mesh.root).encoded
         case "fleet-receipt": return try FleetReceipt(decoding: bytes).encoded
@@ -114,7 +114,7 @@ extension Vector {
         case "manifest": return try Manifest(decoding: bytes).encoded
         case "release": return try SignedRelease(decoding: bytes, root: mesh.root).encoded
         case "content-message": return try ContentMessage(decoding: bytes).encoded
-        case "cursor": return try FailureVectors.cursorAgain(bytes)
+        case "cursor": return try FailureVectors.reencodeCursor(bytes)
         case "feed-cursor": return try FeedVectors.reencodeCursor(bytes)
         case "feed-progress": return try FeedVectors.reencodeProgress(bytes)
         case "purge-list": return try PurgeList(decoding: bytes).encoded
@@ -132,7 +132,7 @@ extension Vector {
         #expect(Set(vectors.map(\.format)).count == 43)
         for vector in vectors {
             do {
-                let bytes = try again(vector)
+                let bytes = try reencode(vector)
                 #expect(vector.expect == "ok", "\(vector.name)")
                 #expect(bytes == vector.bytes, "\(vector.name)")
             } catch {
@@ -145,9 +145,10 @@ extension Vector {
     @Test(.enabled(if: ProcessInfo.processInfo.environment["WRITE_VECTORS"] != nil))
     func `are regenerated on request`() throws {
         let identity = mesh.identity("till")
-        let author = Author(node: identity.certificate.node, life: Life(0x2_0000_0007))
+        let author = Author(
+            node: identity.certificate.node, generation: WriterGeneration(0x2_0000_0007))
         try writeRecords(author, identity.nodeKey)
-        try writeConversation(author, identity.nodeKey)
+        try writePeerMessages(author, identity.nodeKey)
         try writeTrust(identity.certificate)
         try RotationVectors.write(mesh, identity.certificate)
         try writeFleetChanges()
@@ -156,7 +157,7 @@ extension Vector {
         try CheckpointVectors.write(author)
         try SiteVectors.write()
         try ErasureVectors.write(mesh, author)
-        try HoldingVectors.write(
+        try AckVectors.write(
             author, identity.nodeKey, enrol: mesh.enrol, in: mesh.root.meshID)
         try ReportVectors.write(identity.nodeKey, in: mesh.root.meshID)
         try writeContent()
@@ -172,9 +173,9 @@ extension Vector {
                 Manifest.File(path: "index.html", isExecutable: false, chunks: [chunk]),
                 Manifest.File(path: "bin/run", isExecutable: true, chunks: []),
             ])
-        try good("manifest", manifest.encoded, "Two files, one of them empty and executable.")
+        try writeValid("manifest", manifest.encoded, "Two files, one of them empty and executable.")
         let key = TestMesh.key(100, 1)
-        let charter = Charter(
+        let charter = PublisherDelegation(
             channel: "menu", epoch: 1, threshold: 1, keys: [key.publicKey.id], root: mesh.root,
             signers: [TestMesh.key(201, 0), TestMesh.key(202, 0)])
         var release = Release(
@@ -185,15 +186,17 @@ extension Vector {
         let first = release
         release.number = ReleaseNumber(epoch: 1, version: 3)
         let signed = SignedRelease(
-            first, charter: charter, mesh: mesh.root.meshID, signers: [key], wayBack: release)
-        try good("release", signed.encoded, "A charter, a release for two stages, a way back.")
-        let base = ContentMessage.Base(manifest: release.manifest, places: [4..<5])
+            first, delegation: charter, mesh: mesh.root.meshID, signers: [key],
+            presignedRollback: release)
+        try writeValid(
+            "release", signed.encoded, "A charter, a release for two stages, a way back.")
+        let base = ContentMessage.Base(manifest: release.manifest, chunks: [4..<5])
         let message = ContentMessage.get(
             7, release.manifest, .chunks([0..<2, 5..<6], base: base))
-        try good("content-message", message.encoded, "Three chunks are wanted, with a base.")
+        try writeValid("content-message", message.encoded, "Three chunks are wanted, with a base.")
     }
 
-    func good(
+    func writeValid(
         _ format: String, named name: String, _ bytes: [UInt8], _ comment: String
     ) throws {
         try Vector(
@@ -202,7 +205,7 @@ extension Vector {
     }
 
     /// Also writes a truncated and an extended copy, if the decoder refuses them.
-    func good(_ format: String, _ bytes: [UInt8], _ comment: String) throws {
+    func writeValid(_ format: String, _ bytes: [UInt8], _ comment: String) throws {
         try Vector(name: "\(format)-ok.txt", format: format, expect: "ok", bytes: bytes).write(
             comment)
         for (fault, bytes) in [
@@ -211,7 +214,7 @@ extension Vector {
             let bad = Vector(
                 name: "\(format)-\(fault).txt", format: format, expect: "", bytes: bytes)
             do {
-                _ = try again(bad)
+                _ = try reencode(bad)
             } catch {
                 try Vector(
                     name: bad.name, format: format, expect: "refused \(error)", bytes: bytes
@@ -222,34 +225,35 @@ extension Vector {
     }
 
     private func writeRecords(_ author: Author, _ key: SigningKey) throws {
-        let other = Author(node: TestMesh.bytes(8, 8), life: Life(1))
+        let other = Author(node: TestMesh.bytes(8, 8), generation: WriterGeneration(1))
         let context = Context([Dot(author: other, sequence: 41)])
         let record = Record(
             kind: .put, stamp: HybridTime(1_700_000_000_000 << 16), key: try RecordKey("soup/1"),
             context: context, contentType: "text/plain", body: Array("hot".utf8))
-        let gone = Record(
+        let tombstone = Record(
             kind: .delete, stamp: HybridTime(5), key: try RecordKey("soup/2"), context: .empty,
             contentType: "", body: [])
-        let records = [record.encoded, gone.encoded, record.encoded]
+        let records = [record.encoded, tombstone.encoded, record.encoded]
         let ids = records.map { Record.id(of: $0, in: mesh.root.meshID) }
-        let whole = Commit(
+        let commit = Commit(
             signing: records, ids: ids, scope: Scope(namespace: "prices", audience: .site("s1")),
             author: author, first: 5, previous: TestMesh.bytes(1, 1),
             policy: NamespacePolicy.prices.id(for: "prices", in: mesh.root.meshID), key: key,
             mesh: mesh.root.meshID)
         let part = Commit(
-            header: whole.header, signature: whole.signature,
-            proof: whole.proof.dropping([0: ids[0], 1: ids[1]]), records: [records[2]])
+            header: commit.header, signature: commit.signature,
+            proof: commit.proof.dropping([0: ids[0], 1: ids[1]]), records: [records[2]])
         let message = CommitsMessage(
-            scope: whole.header.scope, author: author, after: 4, through: 7, commits: [part])
-        try good("record", record.encoded, "A value that supersedes dot 41 of another node.")
-        try good(
-            "commit-header", whole.header.encoded, "Three records of an author from sequence 5 on.")
-        try good(
+            scope: commit.header.scope, author: author, after: 4, through: 7, commits: [part])
+        try writeValid("record", record.encoded, "A value that supersedes dot 41 of another node.")
+        try writeValid(
+            "commit-header", commit.header.encoded, "Three records of an author from sequence 5 on."
+        )
+        try writeValid(
             "commits", message.encoded,
             "The last of the three, with one hash for the two that are gone.")
-        try RecordVectors.writeBad(record, whole, message)
-        try good(
+        try RecordVectors.writeInvalid(record, commit, message)
+        try writeValid(
             "policy", NamespacePolicy.orders.encoded, "A log for each site, written by the site.")
         try writePolicies()
     }
@@ -260,12 +264,12 @@ extension Vector {
                 of: "orders", .orders, created: 1_700_000_000_000, key: key,
                 mesh: mesh.root.meshID)
         }
-        try good(
+        try writeValid(
             "policy-document", document(mesh.enrol).encoded, "The policy above, for `orders`.")
-        let stranger = document(mesh.revoke).encoded
+        let wronglySigned = document(mesh.revoke).encoded
         try Vector(
             name: "policy-document-unknown-key.txt", format: "policy-document",
-            expect: "refused \(TrustError.unknownEnrolKey)", bytes: stranger
+            expect: "refused \(TrustError.unknownEnrolKey)", bytes: wronglySigned
         ).write("The one above, signed by a key that enrols nobody.")
         var changed = document(mesh.enrol).encoded
         changed[6] ^= 1
@@ -275,25 +279,25 @@ extension Vector {
         ).write("The first, with another letter in the namespace's name.")
     }
 
-    private func writeConversation(_ author: Author, _ key: SigningKey) throws {
+    private func writePeerMessages(_ author: Author, _ key: SigningKey) throws {
         let leaf = SyncPart.LeafEntry(leaf: 9, bits: LeafBits(0b1010))
         let path = AuthorTrie.Path.root.child(3).child(0xa)
         let scope = SyncPart.ScopeEntry(
             scope: Scope(namespace: "menu", audience: .all), root: 0x0102_0304_0506)
-        let log = SyncPart.AuthorEntry(tag: 7, frontier: 300, hash: 9, isHeld: false)
+        let log = SyncPart.AuthorEntry(tag: 7, frontier: 300, hash: 9, isPaused: false)
         let children: [UInt64] = [1, 0, 2] + [UInt64](repeating: 0, count: 13)
         let node = SyncPart.SubtreeEntry(index: 3, children: children)
         let hashes: [UInt64] = Array(0..<16)
         let parts: [SyncPart] = [
             .summary([UInt8](repeating: 3, count: 16), .all),
-            .inStep([UInt8](repeating: 4, count: 16)), .scopes([scope]),
-            .authors(scope: 0, path: path, isAnswer: true, [log]),
+            .inSync([UInt8](repeating: 4, count: 16)), .scopes([scope]),
+            .authors(scope: 0, path: path, isResponse: true, [log]),
             .branches(scope: 0, path: path, hashes),
             .subtrees(scope: 0, author: 7, level: 2, [node]),
-            .leaves(scope: 0, author: 7, [leaf]), .wants(scope: 0, author: 7, [leaf]),
+            .leaves(scope: 0, author: 7, [leaf]), .requests(scope: 0, author: 7, [leaf]),
         ]
         let turn = SyncTurn(parts)
-        try good("turn", turn.encoded, "One part of each kind.")
+        try writeValid("turn", turn.encoded, "One part of each kind.")
         try LinkVectors.write()
         let presence = Presence(
             key: key, mesh: mesh.root.meshID, version: .init(incarnation: 7, counter: 8),
@@ -308,20 +312,20 @@ extension Vector {
                     Vouch(
                         key: key, mesh: mesh.root.meshID,
                         version: .init(incarnation: 7, counter: 9), subject: author.node,
-                        .there)),
+                        .reachable)),
                 .vouch(
                     Vouch(
                         key: key, mesh: mesh.root.meshID,
                         version: .init(incarnation: 7, counter: 10), subject: author.node,
                         .silent)),
             ])
-        try good(
+        try writeValid(
             "probe", probe.encoded, "A ping with one rumour of each kind, before it is sealed.")
         try RecordVectors.writeAddresses(probe.encoded)
         let beacon = Beacon(
             epoch: 1, node: author.node, incarnation: Incarnation(start: 2, random: 7), port: 7374,
             counter: 3)
-        try good(
+        try writeValid(
             "beacon", beacon.encoded(mesh: mesh.root.meshID, key: mesh.secret.beaconKey),
             "A beacon.")
     }
@@ -336,38 +340,40 @@ extension Vector {
                 node: "n", isCentral: false, groups: [],
                 grants: Grant.edge(site: "s1", groups: [])),
             seeds: ["centre.example:7374"])
-        try good(
+        try writeValid(
             "root", mesh.root.encoded, "A root document with three keys, two of which must sign.")
-        try good("certificate", certificate.encoded, "A server of the site s1.")
+        try writeValid("certificate", certificate.encoded, "A server of the site s1.")
         try ApprovalVectors.write(mesh)
         let revocation = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "stolen",
-            cuts: [
+            cutoffs: [
                 .init(
-                    scope: Scope("orders@site/s1")!, life: Life(7), through: 9,
+                    scope: Scope("orders@site/s1")!, generation: WriterGeneration(7), through: 9,
                     lists: [Inventory.name(of: Inventory.lists(of: [TestMesh.bytes(9, 9)])[0])]),
-                .init(scope: Scope("menu@all")!, life: Life(7), through: 2),
+                .init(scope: Scope("menu@all")!, generation: WriterGeneration(7), through: 2),
             ], key: mesh.revoke, mesh: mesh.root.meshID)
-        try good(
+        try writeValid(
             "revocation", revocation.encoded,
             "Two logs of a server stand so far; of one the commits are listed.")
         let tickets = Revocation(
-            of: certificate.node, created: 1_700_000_000_000, reason: "", cuts: [],
+            of: certificate.node, created: 1_700_000_000_000, reason: "", cutoffs: [],
             serials: [1, 2].map { [UInt8](repeating: $0, count: Ticket.serialByteCount) },
             key: mesh.revoke, mesh: mesh.root.meshID)
-        try good(
+        try writeValid(
             "revocation", named: "tickets", tickets.encoded, "Two tickets, and nothing stands.")
         let part = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "stolen",
             span: .init(
-                after: .init(scope: Scope("menu@all")!, life: Life(7)),
-                through: .init(scope: Scope("orders@site/s1")!, life: Life(9))),
-            cuts: [.init(scope: Scope("orders@site/s1")!, life: Life(7), through: 9)],
+                after: .init(scope: Scope("menu@all")!, generation: WriterGeneration(7)),
+                through: .init(scope: Scope("orders@site/s1")!, generation: WriterGeneration(9))),
+            cutoffs: [
+                .init(scope: Scope("orders@site/s1")!, generation: WriterGeneration(7), through: 9)
+            ],
             key: mesh.revoke, mesh: mesh.root.meshID)
-        try good(
+        try writeValid(
             "revocation", named: "part", part.encoded,
             "One of several: it speaks of the logs after the first and up to the last that it names."
         )
-        try good("ticket", Array(ticket.text.utf8), "A ticket with a seed, as text.")
+        try writeValid("ticket", Array(ticket.text.utf8), "A ticket with a seed, as text.")
     }
 }

@@ -16,17 +16,17 @@ enum ApplyBench {
     static let runs = 5
 
     static func run() async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let author = bed.identity("w")
-        let messages = try bed.log(author, "w", count: count, bytes: 300, perCommit: 256)
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        let author = fixture.identity("w")
+        let messages = try fixture.log(author, "w", count: count, bytes: 300, perCommit: 256)
             .map { try CommitsMessage(decoding: $0.encoded) }
         var rates: [Double] = []
         var ratios: [Double] = []
         for run in 0..<runs {
-            let store = try bed.store("\(bed.directory)/s\(run)", bed.identity("a"))
+            let store = try fixture.store("\(fixture.directory)/s\(run)", fixture.identity("a"))
             try store.reader.certificates.add(author.certificate)
-            _ = try await store.writer.ingest([try bed.policy(author)])
+            _ = try await store.writer.ingest([try fixture.policyCommit(author)])
             let seconds = try await Measure.seconds {
                 for start in stride(from: 0, to: messages.count, by: 8) {
                     let part = Array(messages[start..<min(start + 8, messages.count)])
@@ -40,9 +40,9 @@ enum ApplyBench {
                 fatalError("records are missing")
             }
             store.close()
-            let each = await verifyEach(author.nodeKey, bed)
+            let baseline = await verifyEach(author.nodeKey, fixture)
             rates.append(Double(count) / seconds)
-            ratios.append(Double(count) / seconds / each)
+            ratios.append(Double(count) / seconds / baseline)
         }
         return [
             "records_per_s": Measure.rounded(Measure.median(rates)),
@@ -51,12 +51,13 @@ enum ApplyBench {
     }
 
     /// The baseline: records per second if each had its own signature and nothing were stored.
-    private static func verifyEach(_ key: SigningKey, _ bed: Bed) async -> Double {
+    private static func verifyEach(_ key: SigningKey, _ fixture: BenchFixture) async -> Double {
         let body = [UInt8](repeating: 7, count: 360)
-        let signature = key.sign(body, for: .record, in: bed.root.meshID)
+        let signature = key.sign(body, for: .record, in: fixture.root.meshID)
         let seconds = await Measure.seconds {
             for _ in 0..<5000 {
-                guard key.publicKey.verify(signature, of: body, for: .record, in: bed.root.meshID)
+                guard
+                    key.publicKey.verify(signature, of: body, for: .record, in: fixture.root.meshID)
                 else {
                     fatalError("a good signature must verify")
                 }

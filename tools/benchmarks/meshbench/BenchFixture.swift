@@ -9,10 +9,10 @@ import MeshStore
 import MeshTrust
 
 /// Creates the keys, certificates, on-disk stores and signed commits that a benchmark needs.
-struct Bed {
+struct BenchFixture {
     let root: RootDocument
     let secret: MeshSecret
-    let enrol: SigningKey
+    let enrolKey: SigningKey
     let directory: String
     static let scope = Scope(namespace: "stock", audience: .all)
     var scope: Scope { Self.scope }
@@ -25,10 +25,10 @@ struct Bed {
         directory = base + "/bench-\(getpid())"
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)
-        enrol = Self.key()
+        enrolKey = Self.key()
         let roots = (0..<3).map { _ in Self.key() }
         root = RootDocument(
-            name: "bench", created: 0, threshold: 2, roots: roots, enrol: [enrol.publicKey.id])
+            name: "bench", created: 0, threshold: 2, roots: roots, enrol: [enrolKey.publicKey.id])
         secret = MeshSecret(epoch: 1, value: Self.key().seed)
     }
 
@@ -46,7 +46,7 @@ struct Bed {
             isCentral: central, groups: [],
             grants: central ? Grant.central : Grant.edge(site: site, groups: []))
         let file = TicketFile(
-            root: root, enrol: enrol, secrets: MeshSecrets(secret), ticketSeed: ticketKey.seed,
+            root: root, enrol: enrolKey, secrets: MeshSecrets(secret), ticketSeed: ticketKey.seed,
             ticket: ticket,
             seeds: [])
         return DataDirectory.Identity(
@@ -55,34 +55,34 @@ struct Bed {
     }
 
     func store(
-        _ path: String, _ identity: DataDirectory.Identity, seal: StorageSeal? = nil
+        _ path: String, _ identity: DataDirectory.Identity, storageKey: StorageCipher? = nil
     ) throws -> Store {
-        try Store(path: path, identity: identity, lock: nil, seal: seal) {
+        try Store(path: path, identity: identity, lock: nil, cipher: storageKey) {
             UInt64(Date().timeIntervalSince1970 * 1000)
         }
     }
 
-    func document(_ namespace: String) -> [UInt8] {
+    func signedPolicy(_ namespace: String) -> [UInt8] {
         PolicyDocument(
-            of: namespace, Self.policy, created: 1, key: enrol, mesh: root.meshID
+            of: namespace, Self.policy, created: 1, key: enrolKey, mesh: root.meshID
         ).encoded
     }
 
     /// Returns a commit by `author` that defines the benchmark's namespace.
-    func policy(_ author: DataDirectory.Identity) throws -> CommitsMessage {
+    func policyCommit(_ author: DataDirectory.Identity) throws -> CommitsMessage {
         let record = Record(
             kind: .put, stamp: HybridTime(1), key: try NamespacePolicy.key(of: scope.namespace),
             context: .empty, contentType: NamespacePolicy.contentType,
-            body: document(scope.namespace))
+            body: signedPolicy(scope.namespace))
         return message(author, NamespacePolicy.scope, first: 1, previous: .zero, [record]).0
     }
 
     func message(
-        _ author: DataDirectory.Identity, _ scope: Scope, life: UInt64 = 7, first: UInt64,
+        _ author: DataDirectory.Identity, _ scope: Scope, generation: UInt64 = 7, first: UInt64,
         previous: Digest, _ records: [Record]
     ) -> (CommitsMessage, Digest) {
         let mesh = root.meshID
-        let name = Author(node: author.certificate.node, life: Life(life))
+        let name = Author(node: author.certificate.node, generation: WriterGeneration(generation))
         let policy =
             scope == NamespacePolicy.scope
             ? PolicyID.builtIn : Self.policy.id(for: scope.namespace, in: mesh)

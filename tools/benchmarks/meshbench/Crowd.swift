@@ -51,10 +51,10 @@ final class Crowd: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let started = ContinuousClock.now
     private let inbox: AsyncStream<Item>
-    private let feed: AsyncStream<Item>.Continuation
+    private let continuation: AsyncStream<Item>.Continuation
     private let store: Store
-    private let home: DataDirectory.Identity
-    private let enrol: SigningKey
+    private let storeIdentity: DataDirectory.Identity
+    private let enrolKey: SigningKey
     private let address: Address
     /// The prefix of the sites' names, so that several crowds can join one mesh.
     private let name: String
@@ -62,15 +62,15 @@ final class Crowd: Sendable {
     init(data: String, keys: String, port: String, name: String) throws {
         self.name = name
         let directory = DataDirectory(data)
-        home = try directory.identity()
+        storeIdentity = try directory.identity()
         guard let seed = Bytes32(try Data(contentsOf: URL(fileURLWithPath: "\(keys)/enrol.key"))),
             let address = Address("127.0.0.1:\(port)")
         else { throw CocoaError(.fileReadCorruptFile) }
-        (enrol, self.address) = (SigningKey(seed: seed), address)
+        (enrolKey, self.address) = (SigningKey(seed: seed), address)
         store = try Store(
-            path: directory.database, identity: home, lock: nil,
+            path: directory.database, identity: storeIdentity, lock: nil,
             wallMilliseconds: { UInt64(Date().timeIntervalSince1970 * 1000) })
-        (inbox, feed) = AsyncStream.makeStream(of: Item.self)
+        (inbox, continuation) = AsyncStream.makeStream(of: Item.self)
     }
 
     private var now: Instant {
@@ -78,7 +78,7 @@ final class Crowd: Sendable {
         return Instant(nanoseconds: seconds * 1_000_000_000 + attoseconds / 1_000_000_000)
     }
 
-    private func certified(_ index: Int) throws -> (LinkIdentity, SigningKey) {
+    private func makeIdentity(_ index: Int) throws -> (LinkIdentity, SigningKey) {
         func secret() throws -> Bytes32 {
             guard let bytes = Bytes32(Sodium.random(32)) else {
                 throw SodiumError.initialisation
@@ -96,61 +96,62 @@ final class Crowd: Sendable {
             site: site, node: "only", isCentral: false, groups: [],
             grants: Grant.edge(site: site, groups: []), needsApproval: false)
         let file = TicketFile(
-            root: home.root, enrol: enrol, secrets: home.secrets, ticketSeed: ticketKey.seed,
+            root: storeIdentity.root, enrol: enrolKey, secrets: storeIdentity.secrets,
+            ticketSeed: ticketKey.seed,
             ticket: ticket, seeds: [])
         let identity = LinkIdentity(
             certificate: file.certificate(node: node, linkKey: link.publicKey), key: link,
-            root: home.root, secrets: home.secrets, version: meshVersion)
+            root: storeIdentity.root, secrets: storeIdentity.secrets, version: meshVersion)
         return (identity, node)
     }
 
-    private func member(_ index: Int) throws -> Member {
-        let (identity, key) = try certified(index)
-        let feed = feed
+    private func makeMember(_ index: Int) throws -> Member {
+        let (identity, key) = try makeIdentity(index)
+        let continuation = continuation
         let port = LinkPort(
             group: group, identity: identity,
             callbacks: LinkCallbacks(
-                established: { feed.yield(.up(index, $0, $1)) },
-                message: { feed.yield(.input(index, .message(LinkID($0.number), $1))) },
-                closed: { feed.yield(.down(index, LinkID($0.number), reason: $2)) },
-                newRoot: { _ in }), packs: true)
+                established: { continuation.yield(.up(index, $0, $1)) },
+                message: { continuation.yield(.input(index, .message(LinkID($0.number), $1))) },
+                closed: { continuation.yield(.down(index, LinkID($0.number), reason: $2)) },
+                newRoot: { _ in }), compresses: true)
         var generator = SystemRandomNumberGenerator()
         let membership = Membership(
             Membership.Identity(
-                key: key, mesh: home.root.meshID, site: identity.certificate.ticket.site,
+                key: key, mesh: storeIdentity.root.meshID, site: identity.certificate.ticket.site,
                 isCentral: false),
             incarnation: Incarnation(1), port: 9, seed: generator.next(), now: now)
         let engine = Engine(
             own: identity.certificate, membership: membership, seeds: [address],
-            secrets: home.secrets.changes, seed: generator.next(), now: now)
+            secrets: storeIdentity.secrets.changes, seed: generator.next(), now: now)
         let orders = OrderLog(
-            site: identity.certificate.ticket.site, key: key, mesh: home.root.meshID)
+            site: identity.certificate.ticket.site, key: key, mesh: storeIdentity.root.meshID)
         return Member(engine: engine, port: port, orders: orders)
     }
 
     func run(_ count: Int) async throws {
         let ticking = Task {
             while !Task.isCancelled {
-                feed.yield(.tick)
+                continuation.yield(.tick)
                 try await Task.sleep(for: .milliseconds(200))
             }
         }
         defer { ticking.cancel() }
         signal(SIGUSR1, SIG_IGN)
         let requests = DispatchSource.makeSignalSource(signal: SIGUSR1, queue: .global())
-        requests.setEventHandler { @Sendable [feed] in feed.yield(.orders) }
+        requests.setEventHandler { @Sendable [continuation] in continuation.yield(.orders) }
         requests.activate()
         defer { requests.cancel() }
         var members: [Member] = []
-        var told = 0
+        var lastPrinted = 0
         for await item in inbox {
             switch item {
             case .tick:
                 for index in members.indices { step(members[index], index, .tick(wall: wall)) }
                 let linked = members.count { $0.connection != nil }
-                if linked != told { print("linked \(linked)") }
+                if linked != lastPrinted { print("linked \(linked)") }
                 fflush(nil)
-                told = linked
+                lastPrinted = linked
             case .orders: try sendOrders(members)
             case .up(let index, let connection, let peer):
                 members[index].connection = connection
@@ -170,7 +171,7 @@ final class Crowd: Sendable {
             }
             // The servers join a few at a time, so that no handshake is refused.
             while members.count < count, members.count(where: { $0.connection == nil }) < 4 {
-                members.append(try member(members.count))
+                members.append(try makeMember(members.count))
                 step(members[members.count - 1], members.count - 1, .tick(wall: wall))
             }
         }
@@ -180,8 +181,8 @@ final class Crowd: Sendable {
     private func sendOrders(_ members: [Member]) throws {
         guard let policy = try store.reader.policies.current(of: OrderLog.namespace) else {
             // The policy is still on its way from the centre.
-            return DispatchQueue.global().asyncAfter(deadline: .now() + 0.1) { [feed] in
-                feed.yield(.orders)
+            return DispatchQueue.global().asyncAfter(deadline: .now() + 0.1) { [continuation] in
+                continuation.yield(.orders)
             }
         }
         let messages = try members.map { try $0.orders.next(under: policy, at: wall) }
@@ -198,10 +199,10 @@ final class Crowd: Sendable {
             case .send(_, let message): member.connection?.send([message.encoded])
             case .close: member.connection?.close()
             case .dial(let address, _):
-                let (port, feed) = (member.port, feed)
+                let (port, continuation) = (member.port, continuation)
                 Task {
                     do { try await port.dial(address, known: nil) } catch {
-                        feed.yield(
+                        continuation.yield(
                             .input(
                                 index,
                                 .dialFailed(
@@ -209,26 +210,26 @@ final class Crowd: Sendable {
                     }
                 }
             case .ingest(let link, let ticket):
-                let feed = feed
+                let continuation = continuation
                 store.writer.ingest([ticket.received]) { result in
                     let outcome = (try? result.get().first) ?? .unavailable
-                    feed.yield(.input(index, .ingested(link, ticket, outcome)))
+                    continuation.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
-            case .store(.compare(let link, var session, let turn)):
-                let outcome = try? store.reader.consult {
+            case .store(.compare(let link, var session, let message)):
+                let outcome = try? store.reader.readDigests {
                     let index = OrderIndex(base: $0, orders: member.orders)
-                    if let turn { return try session.answer(turn, index) }
+                    if let message { return try session.receive(message, index) }
                     var first = SyncSession.Outcome()
                     first.reply = try session.begin(index)
                     return first
                 }
-                let result = outcome.map(ComparisonResult.outcome) ?? .failed
-                feed.yield(.input(index, .compared(link, session, result)))
+                let result = outcome.map(SyncTurnResult.outcome) ?? .failed
+                continuation.yield(.input(index, .compared(link, session, result)))
             default:
                 if case .store(let request) = effect,
-                    let answer = StoreRequestHandler(writer: store.writer).respond(to: request)
+                    let response = StoreRequestHandler(writer: store.writer).respond(to: request)
                 {
-                    feed.yield(.input(index, answer))
+                    continuation.yield(.input(index, response))
                 }
             }
         }

@@ -3,7 +3,7 @@
 import Foundation
 
 /// A `meshd` child process that listens only on loopback.
-final class Running {
+final class DaemonProcess {
     private let process = Process()
     private(set) var readyAfter = 0.0
     private(set) var bytesRead = 0

@@ -18,21 +18,21 @@ import MeshTrust
 struct EnrolledFleet {
     private static let sitesPerBatch: Int = 250
 
-    private let home: DataDirectory.Identity
+    private let storeIdentity: DataDirectory.Identity
     private let store: Store
-    private let enrol: SigningKey
+    private let enrolKey: SigningKey
     private let ticketLog: URL
     private let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
-    private var mesh: MeshID { home.root.meshID }
+    private var mesh: MeshID { storeIdentity.root.meshID }
 
     init(data: String, keys: String) throws {
         let directory: DataDirectory = DataDirectory(data)
         guard let seed = Bytes32(try Data(contentsOf: URL(fileURLWithPath: "\(keys)/enrol.key")))
         else { throw CocoaError(.fileReadCorruptFile) }
-        enrol = SigningKey(seed: seed)
+        enrolKey = SigningKey(seed: seed)
         ticketLog = URL(fileURLWithPath: "\(keys)/tickets")
-        home = try directory.identity()
-        store = try Store(path: directory.database, identity: home, lock: nil) {
+        storeIdentity = try directory.identity()
+        store = try Store(path: directory.database, identity: storeIdentity, lock: nil) {
             UInt64(Date().timeIntervalSince1970 * 1000)
         }
     }
@@ -56,21 +56,22 @@ struct EnrolledFleet {
         var lines: [String] = []
         for site in sites {
             for name in ["a", "b", "c"] {
-                let (node, key): (SigningKey, SigningKey) = (Bed.key(), Bed.key())
+                let (node, key): (SigningKey, SigningKey) = (BenchFixture.key(), BenchFixture.key())
                 let ticket = Ticket(
                     key: key.publicKey.id,
                     serial: Ticket.serial(milliseconds: now, random: Sodium.random(10)), site: site,
                     node: name, isCentral: false, groups: [],
                     grants: Grant.edge(site: site, groups: []), needsApproval: true)
                 let certificate: Certificate = TicketFile(
-                    root: home.root, enrol: enrol, secrets: home.secrets, ticketSeed: key.seed,
+                    root: storeIdentity.root, enrol: enrolKey, secrets: storeIdentity.secrets,
+                    ticketSeed: key.seed,
                     ticket: ticket, seeds: []
                 ).certificate(node: node, linkKey: AgreementKey(secret: node.seed).publicKey)
-                try store.reader.certificates.add(certificate.approved(by: enrol, in: mesh))
+                try store.reader.certificates.add(certificate.approved(by: enrolKey, in: mesh))
                 let report = ServerReport(
                     key: node, mesh: mesh, version: .init(incarnation: 1, counter: 1), content)
                 reports.append((certificate.node, report.encoded, .zero))
-                let hash: Digest = Honours.name(of: ticket.body, for: .ticket)
+                let hash: Digest = Allowlist.entry(of: ticket.body, for: .ticket)
                 lines.append("\(Hex.encode(ticket.serial)) \(now) \(site) \(name) \(hash)\n")
             }
         }
@@ -83,7 +84,8 @@ struct EnrolledFleet {
         var requests: [WriteRequest] = []
         for site in sites {
             let change = FleetChange(
-                .membership(group: "north", site: site, isMember: true), created: now, key: enrol,
+                .membership(group: "north", site: site, isMember: true), created: now,
+                key: enrolKey,
                 mesh: mesh)
             changes.append(
                 Write(
@@ -92,7 +94,7 @@ struct EnrolledFleet {
             let scope = Scope(namespace: "orders", audience: .site(site))
             let erasure = try Erasure(
                 of: [Erasure.Target(key: RecordKey("customer"), in: scope, mesh: mesh)], in: scope,
-                before: now, places: .empty, key: enrol, mesh: mesh)
+                before: now, cutoffs: .empty, key: enrolKey, mesh: mesh)
             let write = Write(
                 .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
             requests.append(WriteRequest(scope: Erasure.scope(for: scope), writes: [write]))

@@ -12,50 +12,54 @@ enum FleetBench {
     private static let perSite = 3
 
     static func run(program: String) async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let data = "\(bed.directory)/node"
-        let identity = try StartBench.join(bed, data)
-        let store = try bed.store("\(data)/mesh.sqlite", identity)
-        Measure.say("making \(servers) servers")
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        let data = "\(fixture.directory)/node"
+        let identity = try StartBench.join(fixture, data)
+        let store = try fixture.store("\(data)/mesh.sqlite", identity)
+        Measure.log("making \(servers) servers")
         var reports: [(NodeID, [UInt8], Duration)] = []
         for number in 0..<servers {
-            let one = bed.identity("till-\(number)", site: "s\(number / perSite)", central: false)
-            try store.reader.certificates.add(one.certificate)
+            let server = fixture.identity(
+                "till-\(number)", site: "s\(number / perSite)", central: false)
+            try store.reader.certificates.add(server.certificate)
             var content = ServerReport.Content()
             content.program = "0.1.0"
             content.disk = .init(free: 1 << 36, total: 1 << 38)
-            content.known = [Scope(namespace: "orders", audience: .site("s\(number / perSite)")): 7]
+            content.recordCounts = [
+                Scope(namespace: "orders", audience: .site("s\(number / perSite)")): 7
+            ]
             let report = ServerReport(
-                key: one.nodeKey, mesh: bed.root.meshID, version: .init(incarnation: 1, counter: 1),
+                key: server.nodeKey, mesh: fixture.root.meshID,
+                version: .init(incarnation: 1, counter: 1),
                 content)
-            reports.append((one.certificate.node, report.encoded, .seconds(number % 60)))
+            reports.append((server.certificate.node, report.encoded, .seconds(number % 60)))
         }
         try store.reader.peers.save(reports: reports)
         store.close()
-        let node = try Running(program, data)
+        let node = try DaemonProcess(program, data)
         defer { node.stop() }
-        let alone = try (0..<200).map { _ in try wait(for: curl("/livez")) }
-        var figures: [String: Any] = ["servers": servers]
-        let api = try (0..<9).map { _ in try wait(for: curl("/v1/sites")) }
-        figures["api_sites_ms"] = Measure.rounded(Measure.median(api))
-        for (name, words) in [
+        let idleLatencies = try (0..<200).map { _ in try milliseconds(for: curl("/livez")) }
+        var results: [String: Any] = ["servers": servers]
+        let api = try (0..<9).map { _ in try milliseconds(for: curl("/v1/sites")) }
+        results["api_sites_ms"] = Measure.rounded(Measure.median(api))
+        for (name, arguments) in [
             ("sites_ms", ["sites", "--url", base]), ("peers_ms", ["peers", "--url", base]),
         ] {
             let ctl = URL(fileURLWithPath: program).deletingLastPathComponent().path + "/meshctl"
-            let times = try (0..<9).map { _ in try wait(for: (ctl, words)) }
-            figures[name] = Measure.rounded(Measure.median(times))
+            let times = try (0..<9).map { _ in try milliseconds(for: (ctl, arguments)) }
+            results[name] = Measure.rounded(Measure.median(times))
         }
         // Measure a client's latency while status requests run continuously.
-        let asking = try launch(
+        let statusLoad = try launch(
             "/bin/sh", ["-c", "while curl -sfo /dev/null \(base)/v1/sites; do :; done"])
-        let beside = try (0..<200).map { _ in try wait(for: curl("/livez")) }
-        asking.terminate()
-        asking.waitUntilExit()
-        figures["read_alone_ms"] = Measure.rounded(Measure.median(alone))
-        figures["read_beside_ms"] = Measure.rounded(Measure.median(beside))
-        figures["rss_mib"] = Measure.rounded(Double(node.residentBytes) / 1_048_576)
-        return figures
+        let loadedLatencies = try (0..<200).map { _ in try milliseconds(for: curl("/livez")) }
+        statusLoad.terminate()
+        statusLoad.waitUntilExit()
+        results["read_alone_ms"] = Measure.rounded(Measure.median(idleLatencies))
+        results["read_beside_ms"] = Measure.rounded(Measure.median(loadedLatencies))
+        results["rss_mib"] = Measure.rounded(Double(node.residentBytes) / 1_048_576)
+        return results
     }
 
     private static let base = "http://127.0.0.1:17399"
@@ -64,10 +68,10 @@ enum FleetBench {
         ("/usr/bin/curl", ["-sf", base + path])
     }
 
-    private static func launch(_ program: String, _ words: [String]) throws -> Process {
+    private static func launch(_ program: String, _ arguments: [String]) throws -> Process {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: program)
-        process.arguments = words
+        process.arguments = arguments
         process.standardOutput = FileHandle.nullDevice
         process.standardError = FileHandle.nullDevice
         try process.run()
@@ -75,7 +79,9 @@ enum FleetBench {
     }
 
     /// Runs a command, and returns its duration in milliseconds.
-    private static func wait(for command: (program: String, words: [String])) throws -> Double {
+    private static func milliseconds(for command: (program: String, words: [String])) throws
+        -> Double
+    {
         let start = ContinuousClock.now
         let process = try launch(command.program, command.words)
         // `waitUntilExit` polls, which is too coarse for timing.

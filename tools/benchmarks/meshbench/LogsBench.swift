@@ -15,15 +15,15 @@ enum LogsBench {
     static let runs = 21
 
     static func run() async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        Measure.say("making two stores of \(logs) logs")
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        Measure.log("making two stores of \(logs) logs")
         let stores = (
-            try bed.store("\(bed.directory)/a", bed.identity("a")),
-            try bed.store("\(bed.directory)/b", bed.identity("b"))
+            try fixture.store("\(fixture.directory)/a", fixture.identity("a")),
+            try fixture.store("\(fixture.directory)/b", fixture.identity("b"))
         )
-        let writer = bed.identity("w")
-        let policy = try bed.policy(writer)
+        let writer = fixture.identity("w")
+        let policy = try fixture.policyCommit(writer)
         for store in [stores.0, stores.1] {
             for known in [writer, stores.0.reader.identity, stores.1.reader.identity] {
                 try store.reader.certificates.add(known.certificate)
@@ -36,8 +36,9 @@ enum LogsBench {
                     kind: .put, stamp: HybridTime(UInt64(number) << 16),
                     key: try RecordKey("k/\(number)"), context: .empty, contentType: "text/plain",
                     body: [7])
-                return bed.message(
-                    writer, bed.scope, life: UInt64(number) << 20, first: 1, previous: .zero,
+                return fixture.message(
+                    writer, fixture.scope, generation: UInt64(number) << 20, first: 1,
+                    previous: .zero,
                     [record]
                 ).0
             }
@@ -47,52 +48,52 @@ enum LogsBench {
                 }
             }
         }
-        for store in [stores.0, stores.1] { try store.reader.consult { _ in } }
-        var inStep: [Double] = []
+        for store in [stores.0, stores.1] { try store.reader.readDigests { _ in } }
+        var inSync: [Double] = []
         var afterWrite: [Double] = []
         for run in 0..<runs {
-            inStep.append(try compare(stores, isInStep: true))
+            inSync.append(try reconcile(stores, isInSync: true))
             let write = Write(.put, try RecordKey("w/\(run)"), body: [7])
-            _ = try await stores.0.writer.write(WriteRequest(scope: bed.scope, writes: [write]))
-            afterWrite.append(try compare(stores, isInStep: false))
-            for chunk in try tails(stores.0) { _ = try await stores.1.writer.ingest(chunk) }
+            _ = try await stores.0.writer.write(WriteRequest(scope: fixture.scope, writes: [write]))
+            afterWrite.append(try reconcile(stores, isInSync: false))
+            for chunk in try ownCommits(stores.0) { _ = try await stores.1.writer.ingest(chunk) }
         }
         stores.0.close()
         stores.1.close()
         return [
-            "logs": logs, "in_step_cpu_ms_a_side": Measure.rounded(Measure.median(inStep)),
+            "logs": logs, "in_step_cpu_ms_a_side": Measure.rounded(Measure.median(inSync)),
             "after_one_write_cpu_ms_a_side": Measure.rounded(Measure.median(afterWrite)),
         ]
     }
 
-    private static func tails(_ store: Store) throws -> [[CommitsMessage]] {
+    private static func ownCommits(_ store: Store) throws -> [[CommitsMessage]] {
         let scope = Scope(namespace: "stock", audience: .all)
         return [try store.reader.streams.next(.tail(scope, store.reader.author, after: 0)).messages]
     }
 
     /// Runs one anti-entropy round, and returns the mean CPU milliseconds of the two sides.
-    private static func compare(_ stores: (Store, Store), isInStep: Bool) throws -> Double {
+    private static func reconcile(_ stores: (Store, Store), isInSync: Bool) throws -> Double {
         let salt = Salt(Sodium.random(32))
-        var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
-        var answering = SyncSession(role: .responder, salt: salt) { _ in true }
-        let begin = cpu()
-        var turn = try stores.0.reader.consult { try asking.begin($0) }
+        var initiator = SyncSession(role: .initiator, salt: salt) { _ in true }
+        var responder = SyncSession(role: .responder, salt: salt) { _ in true }
+        let begin = cpuMilliseconds()
+        var message = try stores.0.reader.readDigests { try initiator.begin($0) }
         while true {
-            let answer = try stores.1.reader.consult {
-                try answering.answer(try SyncTurn(decoding: turn.encoded), $0)
+            let response = try stores.1.reader.readDigests {
+                try responder.receive(try SyncTurn(decoding: message.encoded), $0)
             }
-            let outcome = try stores.0.reader.consult {
-                try asking.answer(try SyncTurn(decoding: answer.reply.encoded), $0)
+            let outcome = try stores.0.reader.readDigests {
+                try initiator.receive(try SyncTurn(decoding: response.reply.encoded), $0)
             }
-            if outcome.isInStep || outcome.reply.parts.isEmpty {
-                guard outcome.isInStep == isInStep else { fatalError("unexpected sync result") }
-                return (cpu() - begin) / 2
+            if outcome.isInSync || outcome.reply.parts.isEmpty {
+                guard outcome.isInSync == isInSync else { fatalError("unexpected sync result") }
+                return (cpuMilliseconds() - begin) / 2
             }
-            turn = outcome.reply
+            message = outcome.reply
         }
     }
 
-    private static func cpu() -> Double {
+    private static func cpuMilliseconds() -> Double {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
         return Double(time.tv_sec) * 1000 + Double(time.tv_nsec) / 1e6

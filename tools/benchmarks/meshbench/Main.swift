@@ -9,27 +9,28 @@ struct Main {
     static func main() async throws {
         try Sodium.start()
         let arguments = CommandLine.arguments.dropFirst()
-        let figures: [String: Any]
+        let results: [String: Any]
         switch arguments.first {
-        case "reconcile": figures = try await ReconcileBench.run()
-        case "logs": figures = try await LogsBench.run()
-        case "restarts": figures = try await RestartBench.run()
-        case "write": figures = try await WriteBench.run()
-        case "apply": figures = try await ApplyBench.run()
-        case "start": figures = try await StartBench.run(program: arguments.dropFirst().first ?? "")
-        case "chunk": figures = try ChunkBench.run()
-        case "idle": figures = try StartBench.idle(program: arguments.dropFirst().first ?? "")
-        case "fleet": figures = try await FleetBench.run(program: arguments.dropFirst().first ?? "")
+        case "reconcile": results = try await ReconcileBench.run()
+        case "logs": results = try await LogsBench.run()
+        case "restarts": results = try await RestartBench.run()
+        case "write": results = try await WriteBench.run()
+        case "apply": results = try await ApplyBench.run()
+        case "start": results = try await StartBench.run(program: arguments.dropFirst().first ?? "")
+        case "chunk": results = try ChunkBench.run()
+        case "idle": results = try StartBench.idle(program: arguments.dropFirst().first ?? "")
+        case "fleet": results = try await FleetBench.run(program: arguments.dropFirst().first ?? "")
         case "crowd":
-            let words = Array(arguments.dropFirst())
-            guard (4...5).contains(words.count), let count = Int(words[3]) else { exit(64) }
-            let name = words.count == 5 ? words[4] : "crowd"
-            let crowd = try Crowd(data: words[0], keys: words[1], port: words[2], name: name)
+            let operands = Array(arguments.dropFirst())
+            guard (4...5).contains(operands.count), let count = Int(operands[3]) else { exit(64) }
+            let name = operands.count == 5 ? operands[4] : "crowd"
+            let crowd = try Crowd(
+                data: operands[0], keys: operands[1], port: operands[2], name: name)
             return try await crowd.run(count)
         case "enrol":
-            let words = Array(arguments.dropFirst())
-            guard words.count == 3, let count = Int(words[2]), count > 0 else { exit(64) }
-            return try await EnrolledFleet(data: words[0], keys: words[1]).fill(sites: count)
+            let operands = Array(arguments.dropFirst())
+            guard operands.count == 3, let count = Int(operands[2]), count > 0 else { exit(64) }
+            return try await EnrolledFleet(data: operands[0], keys: operands[1]).fill(sites: count)
         default:
             FileHandle.standardError.write(
                 Data(
@@ -37,7 +38,7 @@ struct Main {
                         .utf8))
             exit(64)
         }
-        let data = try JSONSerialization.data(withJSONObject: figures, options: .sortedKeys)
+        let data = try JSONSerialization.data(withJSONObject: results, options: .sortedKeys)
         print(String(decoding: data, as: UTF8.self))
     }
 }

@@ -25,7 +25,7 @@ enum Measure {
         return sorted.isEmpty ? 0 : sorted[sorted.count / 2]
     }
 
-    static func say(_ text: String) { FileHandle.standardError.write(Data((text + "\n").utf8)) }
+    static func log(_ text: String) { FileHandle.standardError.write(Data((text + "\n").utf8)) }
 
     /// Rounds to three significant digits, because further digits would be noise.
     static func rounded(_ value: Double) -> Double {

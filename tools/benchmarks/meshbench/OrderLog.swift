@@ -21,7 +21,7 @@ struct OrderLog {
 
     mutating func next(under policy: NamespacePolicy, at wall: UInt64) throws -> CommitsMessage {
         let scope = policy.scope(of: Self.namespace, site: site)
-        let author = Author(node: key.publicKey.node, life: Life(1))
+        let author = Author(node: key.publicKey.node, generation: WriterGeneration(1))
         let sequence = (last?.last ?? 0) + 1
         let record = Record(
             kind: .put, stamp: HybridTime(0).next(wall: wall), key: try RecordKey("o\(sequence)"),

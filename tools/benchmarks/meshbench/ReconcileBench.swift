@@ -20,12 +20,12 @@ enum ReconcileBench {
     static let runs = 5
 
     static func run() async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        Measure.say("making two stores of \(authors * perAuthor) records")
-        let sides = (bed.identity("a"), bed.identity("b"))
-        let paths = ("\(bed.directory)/a", "\(bed.directory)/b")
-        try await fill(bed, sides, paths)
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        Measure.log("making two stores of \(authors * perAuthor) records")
+        let sides = (fixture.identity("a"), fixture.identity("b"))
+        let paths = ("\(fixture.directory)/a", "\(fixture.directory)/b")
+        try await fill(fixture, sides, paths)
         var rows: [[String: Any]] = []
         for (kind, count) in [
             ("tails", 0), ("tails", 20_000), ("scattered", 1), ("scattered", 10),
@@ -37,16 +37,18 @@ enum ReconcileBench {
                 let copies = (paths.0 + "-copy", paths.1 + "-copy")
                 try copy(paths.0, copies.0)
                 try copy(paths.1, copies.1)
-                let stores = (try bed.store(copies.0, sides.0), try bed.store(copies.1, sides.1))
+                let stores = (
+                    try fixture.store(copies.0, sides.0), try fixture.store(copies.1, sides.1)
+                )
                 if kind == "tails" {
-                    try await writeTail(bed, stores.0, count / 2, "a")
-                    try await writeTail(bed, stores.1, count / 2, "b")
+                    try await writeTail(fixture, stores.0, count / 2, "a")
+                    try await writeTail(fixture, stores.1, count / 2, "b")
                 } else {
-                    try damage(bed, stores, copies, count, seed: UInt64(run + 1))
+                    try loseRecords(fixture, stores, copies, count, seed: UInt64(run + 1))
                 }
-                let (moved, turns) = try compare(stores.0, stores.1, expecting: count, kind)
+                let (moved, roundTrips) = try reconcile(stores.0, stores.1, expecting: count, kind)
                 bytes.append(Double(moved))
-                trips.append(Double(turns))
+                trips.append(Double(roundTrips))
                 stores.0.close()
                 stores.1.close()
             }
@@ -54,7 +56,7 @@ enum ReconcileBench {
                 "n": authors * perAuthor, "kind": kind, "d": count,
                 "bytes": Int(Measure.median(bytes)), "round_trips": Int(Measure.median(trips)),
             ])
-            Measure.say(
+            Measure.log(
                 "\(kind) \(count): \(Int(Measure.median(bytes))) B, \(Int(Measure.median(trips))) round trips"
             )
         }
@@ -62,15 +64,15 @@ enum ReconcileBench {
     }
 
     private static func fill(
-        _ bed: Bed, _ sides: (DataDirectory.Identity, DataDirectory.Identity),
+        _ fixture: BenchFixture, _ sides: (DataDirectory.Identity, DataDirectory.Identity),
         _ paths: (String, String)
     ) async throws {
-        let stores = (try bed.store(paths.0, sides.0), try bed.store(paths.1, sides.1))
+        let stores = (try fixture.store(paths.0, sides.0), try fixture.store(paths.1, sides.1))
         for author in 0..<authors {
-            let identity = bed.identity("w\(author)")
-            var messages = try bed.log(
+            let identity = fixture.identity("w\(author)")
+            var messages = try fixture.log(
                 identity, "w\(author)", count: perAuthor, bytes: 16, perCommit: 1000)
-            if author == 0 { messages.insert(try bed.policy(identity), at: 0) }
+            if author == 0 { messages.insert(try fixture.policyCommit(identity), at: 0) }
             for store in [stores.0, stores.1] {
                 try store.reader.certificates.add(identity.certificate)
                 for start in stride(from: 0, to: messages.count, by: 16) {
@@ -85,7 +87,7 @@ enum ReconcileBench {
         for store in [stores.0, stores.1] {
             try store.reader.certificates.add(sides.0.certificate)
             try store.reader.certificates.add(sides.1.certificate)
-            try store.reader.consult { _ in }
+            try store.reader.readDigests { _ in }
             store.close()
         }
     }
@@ -98,7 +100,9 @@ enum ReconcileBench {
     }
 
     /// Writes `count` records, half to new keys and half to existing ones.
-    private static func writeTail(_ bed: Bed, _ store: Store, _ count: Int, _ side: String)
+    private static func writeTail(
+        _ fixture: BenchFixture, _ store: Store, _ count: Int, _ side: String
+    )
         async throws
     {
         for start in stride(from: 0, to: count, by: 1000) {
@@ -109,15 +113,17 @@ enum ReconcileBench {
                 return Write(
                     .put, try RecordKey(key), contentType: "text/plain", body: Array(side.utf8))
             }
-            _ = try await store.writer.write(WriteRequest(scope: bed.scope, writes: writes))
+            _ = try await store.writer.write(WriteRequest(scope: fixture.scope, writes: writes))
         }
     }
 
-    private static func damage(
-        _ bed: Bed, _ stores: (Store, Store), _ paths: (String, String), _ count: Int, seed: UInt64
+    private static func loseRecords(
+        _ fixture: BenchFixture, _ stores: (Store, Store), _ paths: (String, String), _ count: Int,
+        seed: UInt64
     ) throws {
         var generator = SeededGenerator(seed: seed)
-        let logs = try stores.0.reader.consult { try $0.trie(of: bed.scope).states }.sorted {
+        let logs = try stores.0.reader.readDigests { try $0.trie(of: fixture.scope).states }.sorted
+        {
             $0.author < $1.author
         }
         var chosen: Set<Dot> = []
@@ -128,23 +134,23 @@ enum ReconcileBench {
         let dots = chosen.sorted { ($0.sequence, $0.author) < ($1.sequence, $1.author) }
         for (side, store, path) in [(0, stores.0, paths.0), (1, stores.1, paths.1)] {
             let part = dots.indices.filter { $0 % 2 == side }.map { dots[$0] }
-            try rot(part, path)
+            try corrupt(part, path)
             // The scrub finds and removes the corrupt records.
-            var place = ScrubCursor.beginning
+            var cursor = ScrubCursor.beginning
             repeat {
-                place = try store.reader.scrubber.step(after: place).next
-            } while place != .beginning
-            store.writer.settle()
-            guard try store.reader.damageCount() == part.count else {
+                cursor = try store.reader.scrubber.step(after: cursor).next
+            } while cursor != .beginning
+            store.writer.waitUntilIdle()
+            guard try store.reader.lostRecordCount() == part.count else {
                 fatalError("damage was missed")
             }
         }
     }
 
     /// Corrupts records through a second database connection, bypassing the store.
-    private static func rot(_ dots: [Dot], _ path: String) throws {
+    private static func corrupt(_ dots: [Dot], _ path: String) throws {
         let database = try DatabasePool(path: path)
-        try database.change { db in
+        try database.write { db in
             for dot in dots {
                 try db.run(
                     """
@@ -152,47 +158,47 @@ enum ReconcileBench {
                     (SELECT id FROM author WHERE node = ? AND life = ?)
                     """,
                     .int(Int64(dot.sequence)), .bytes(dot.author.node.array),
-                    .int(Int64(bitPattern: dot.author.life.value)))
+                    .int(Int64(bitPattern: dot.author.generation.value)))
             }
         }
         database.close()
     }
 
     /// Runs one session to its end and checks that exactly the differences were found.
-    private static func compare(
+    private static func reconcile(
         _ first: Store, _ second: Store, expecting count: Int, _ kind: String
     ) throws -> (bytes: Int, trips: Int) {
         let salt = Salt(Sodium.random(32))
-        var asking = SyncSession(role: .initiator, salt: salt) { _ in true }
-        var answering = SyncSession(role: .responder, salt: salt) { _ in true }
+        var initiator = SyncSession(role: .initiator, salt: salt) { _ in true }
+        var responder = SyncSession(role: .responder, salt: salt) { _ in true }
         var bytes = 0
         var trips = 0
         var found = 0
-        var turn = try first.reader.consult { try asking.begin($0) }
+        var message = try first.reader.readDigests { try initiator.begin($0) }
         while true {
-            let question = turn.encoded
-            bytes += question.count
+            let request = message.encoded
+            bytes += request.count
             trips += 1
-            let answer = try second.reader.consult {
-                try answering.answer(try SyncTurn(decoding: question), $0)
+            let response = try second.reader.readDigests {
+                try responder.receive(try SyncTurn(decoding: request), $0)
             }
-            found += size(answer.streams)
-            let reply = answer.reply.encoded
+            found += differenceCount(response.streams)
+            let reply = response.reply.encoded
             bytes += reply.count
-            let outcome = try first.reader.consult {
-                try asking.answer(try SyncTurn(decoding: reply), $0)
+            let outcome = try first.reader.readDigests {
+                try initiator.receive(try SyncTurn(decoding: reply), $0)
             }
-            found += size(outcome.streams)
-            if outcome.isInStep || outcome.reply.parts.isEmpty { break }
-            turn = outcome.reply
+            found += differenceCount(outcome.streams)
+            if outcome.isInSync || outcome.reply.parts.isEmpty { break }
+            message = outcome.reply
         }
-        let wanted = kind == "tails" && count > 0 ? 2 : count
-        guard found == wanted else { fatalError("found \(found) differences of \(wanted)") }
+        let expected = kind == "tails" && count > 0 ? 2 : count
+        guard found == expected else { fatalError("found \(found) differences of \(expected)") }
         return (bytes, trips)
     }
 
     /// Counts the differences that a session found: one for each log tail or single record.
-    private static func size(_ streams: [StreamRequest]) -> Int {
+    private static func differenceCount(_ streams: [StreamRequest]) -> Int {
         streams.reduce(0) { sum, stream in
             guard case .dots(_, _, let entries) = stream else { return sum + 1 }
             return sum + entries.reduce(0) { $0 + $1.bits.bits.nonzeroBitCount }

@@ -13,30 +13,31 @@ import MeshTrust
 /// Each reboot starts a writer generation, which adds a log to every scope that the server writes.
 enum RestartBench {
     /// The reboot counts to measure: a day, a quarter, a year and five years of daily reboots.
-    private static let marks = [1, 90, 365, 2000]
+    private static let measuredStarts = [1, 90, 365, 2000]
     private static let writes = 50
-    private static let left = Scope(namespace: "left", audience: .all)
+    private static let counterScope = Scope(namespace: "left", audience: .all)
 
     static func run() async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let (identity, path) = (bed.identity("till"), "\(bed.directory)/till")
-        var store = try bed.store(path, identity)
-        _ = try await store.writer.ingest([try bed.policy(identity)])
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        let (identity, path) = (fixture.identity("till"), "\(fixture.directory)/till")
+        var store = try fixture.store(path, identity)
+        _ = try await store.writer.ingest([try fixture.policyCommit(identity)])
         let counters = NamespacePolicy(audience: .all, writers: .any, merge: .counter)
         let document = PolicyDocument(
-            of: left.namespace, counters, created: 1, key: bed.enrol, mesh: bed.root.meshID)
+            of: counterScope.namespace, counters, created: 1, key: fixture.enrolKey,
+            mesh: fixture.root.meshID)
         let define = Write(
-            .put, try NamespacePolicy.key(of: left.namespace), body: document.encoded)
+            .put, try NamespacePolicy.key(of: counterScope.namespace), body: document.encoded)
         _ = try await store.writer.write(
             WriteRequest(scope: NamespacePolicy.scope, writes: [define]))
-        var figures: [String: Any] = [:]
-        for start in 1...(marks.last ?? 1) {
+        var results: [String: Any] = [:]
+        for start in 1...(measuredStarts.last ?? 1) {
             store.close()
             let begin = Measure.cpuSeconds()
-            store = try bed.store(path, identity)
+            store = try fixture.store(path, identity)
             try await write(store, start)
-            guard marks.contains(start) else { continue }
+            guard measuredStarts.contains(start) else { continue }
             let first = Measure.cpuSeconds() - begin
             for _ in 0..<writes { try await write(store, start) }
             let later = (Measure.cpuSeconds() - begin - first) / Double(writes)
@@ -45,30 +46,31 @@ enum RestartBench {
                 // Use a new consumer each time, because its bookmark is cached until the next
                 // write.
                 _ = try store.reader.bookmarks.make(
-                    at: store.reader.lastPosition, of: "\(round)", since: store.reader.damageMet
-                ) { $0 == Bed.scope }
+                    at: store.reader.lastPosition, of: "\(round)",
+                    since: store.reader.corruptionEvents
+                ) { $0 == BenchFixture.scope }
             }
-            let place = (Measure.cpuSeconds() - before) / Double(writes)
+            let bookmarkTime = (Measure.cpuSeconds() - before) / Double(writes)
             let size = try FileManager.default.attributesOfItem(atPath: path)[.size] as? Int ?? 0
-            figures["\(start)"] = [
+            results["\(start)"] = [
                 "first_write_cpu_ms": Measure.rounded(first * 1000),
                 "later_write_cpu_ms": Measure.rounded(later * 1000),
-                "follower_place_cpu_ms": Measure.rounded(place * 1000),
-                "price_logs_compared": try store.reader.consult {
-                    try $0.trie(of: Bed.scope).states.count
+                "follower_place_cpu_ms": Measure.rounded(bookmarkTime * 1000),
+                "price_logs_compared": try store.reader.readDigests {
+                    try $0.trie(of: BenchFixture.scope).states.count
                 },
                 "file_kb": size / 1024,
-                "price_bytes_told": try told(store, Bed.scope),
-                "sale_bytes_told": try told(store, left),
+                "price_bytes_told": try replicatedBytes(store, BenchFixture.scope),
+                "sale_bytes_told": try replicatedBytes(store, counterScope),
             ]
-            Measure.say("\(start): \(figures["\(start)"] ?? "")")
+            Measure.log("\(start): \(results["\(start)"] ?? "")")
         }
         store.close()
-        return figures
+        return results
     }
 
     /// The size of the messages that replicate the current writer generation to a peer.
-    private static func told(_ store: Store, _ scope: Scope) throws -> Int {
+    private static func replicatedBytes(_ store: Store, _ scope: Scope) throws -> Int {
         try store.reader.streams.next(.tail(scope, store.reader.author, after: 0)).messages.reduce(
             0
         ) {
@@ -79,12 +81,12 @@ enum RestartBench {
     /// Updates a price and decrements a stock counter.
     private static func write(_ store: Store, _ start: Int) async throws {
         let price = Write(.put, try RecordKey("tea"), body: Array("\(start)".utf8))
-        _ = try await store.writer.write(WriteRequest(scope: Bed.scope, writes: [price]))
+        _ = try await store.writer.write(WriteRequest(scope: BenchFixture.scope, writes: [price]))
         let sold = Write(.increment(-1), try RecordKey("tea"))
         let name = Hex.encode(Sodium.random(8))
         _ = try await store.writer.write(
             WriteRequest(
-                scope: left, writes: [sold],
+                scope: counterScope, writes: [sold],
                 idempotency: (name: name, request: Blake2b.hash(Array(name.utf8)))))
     }
 }

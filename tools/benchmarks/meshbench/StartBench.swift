@@ -9,15 +9,15 @@ import MeshCrypto
 /// Measures the startup time of `meshd` with a million records, and its resource use when idle.
 enum StartBench {
     static func run(program: String) async throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let data = "\(bed.directory)/node"
-        let identity = try join(bed, data)
-        let store = try bed.store("\(data)/mesh.sqlite", identity)
-        let author = bed.identity("w")
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        let data = "\(fixture.directory)/node"
+        let identity = try join(fixture, data)
+        let store = try fixture.store("\(data)/mesh.sqlite", identity)
+        let author = fixture.identity("w")
         try store.reader.certificates.add(author.certificate)
-        var messages = try bed.log(author, "w", count: 1_000_000, bytes: 100, perCommit: 1000)
-        messages.insert(try bed.policy(author), at: 0)
+        var messages = try fixture.log(author, "w", count: 1_000_000, bytes: 100, perCommit: 1000)
+        messages.insert(try fixture.policyCommit(author), at: 0)
         for start in stride(from: 0, to: messages.count, by: 16) {
             _ = try await store.writer.ingest(
                 Array(messages[start..<min(start + 16, messages.count)]))
@@ -27,7 +27,7 @@ enum StartBench {
         var times: [Double] = []
         var reads: [Double] = []
         for _ in 0..<5 {
-            let node = try Running(program, data)
+            let node = try DaemonProcess(program, data)
             times.append(node.readyAfter * 1000)
             reads.append(Double(node.bytesRead))
             node.stop()
@@ -40,11 +40,11 @@ enum StartBench {
 
     /// Measures the resident memory and CPU use of an idle server over 30 seconds.
     static func idle(program: String) throws -> [String: Any] {
-        let bed = try Bed()
-        defer { bed.remove() }
-        let data = "\(bed.directory)/node"
-        _ = try join(bed, data)
-        let node = try Running(program, data)
+        let fixture = try BenchFixture()
+        defer { fixture.remove() }
+        let data = "\(fixture.directory)/node"
+        _ = try join(fixture, data)
+        let node = try DaemonProcess(program, data)
         Thread.sleep(forTimeInterval: 3)
         let before = node.processorSeconds
         Thread.sleep(forTimeInterval: 30)
@@ -57,13 +57,13 @@ enum StartBench {
         ]
     }
 
-    static func join(_ bed: Bed, _ data: String) throws -> DataDirectory.Identity {
-        let ticketKey = Bed.key()
+    static func join(_ fixture: BenchFixture, _ data: String) throws -> DataDirectory.Identity {
+        let ticketKey = BenchFixture.key()
         let ticket = Ticket(
             key: ticketKey.publicKey.id, serial: Sodium.random(16), site: "hq", node: "n",
             isCentral: true, groups: [], grants: Grant.central)
         let file = TicketFile(
-            root: bed.root, enrol: bed.enrol, secrets: MeshSecrets(bed.secret),
+            root: fixture.root, enrol: fixture.enrolKey, secrets: MeshSecrets(fixture.secret),
             ticketSeed: ticketKey.seed,
             ticket: ticket, seeds: [])
         _ = try DataDirectory(data).join(file)

@@ -55,15 +55,15 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
     package func input(for text: String) -> String? {
         let fits: Bool
         switch self {
-        case .smallint: return Self.whole(text, as: Int16.self)
-        case .integer: return Self.whole(text, as: Int32.self)
-        case .bigint: return Self.whole(text, as: Int64.self)
+        case .smallint: return Self.integerText(text, as: Int16.self)
+        case .integer: return Self.integerText(text, as: Int32.self)
+        case .bigint: return Self.integerText(text, as: Int64.self)
         case .text: fits = !text.utf8.contains(0)
         case .boolean: fits = text == "true" || text == "false"
         case .numeric: fits = text.utf8.count <= Self.precisionMax && ExactDecimal(text) != nil
         case .fixed(let precision, let scale):
             guard let number = ExactDecimal(text) else { return nil }
-            fits = number.fractionDigits <= scale && number.wholeDigits <= precision - scale
+            fits = number.fractionDigits <= scale && number.integerDigits <= precision - scale
         case .double:
             guard let number = ExactDecimal(text), let nearest = Double(text) else { return nil }
             fits = ExactDecimal(nearest.description) == number
@@ -78,7 +78,8 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         return fits ? text : nil
     }
 
-    private static func whole<Number: FixedWidthInteger>(_ text: String, as: Number.Type) -> String?
+    private static func integerText<Number: FixedWidthInteger>(_ text: String, as: Number.Type)
+        -> String?
     {
         guard let integer = ExactDecimal(text)?.integer else { return nil }
         return Number(exactly: integer)?.description

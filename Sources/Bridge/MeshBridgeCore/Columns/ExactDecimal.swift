@@ -29,7 +29,7 @@ struct ExactDecimal: Equatable {
         isNegative = hasSign && !digits.isEmpty
     }
 
-    var wholeDigits: Int { max(0, digits.count + exponent) }
+    var integerDigits: Int { max(0, digits.count + exponent) }
     var fractionDigits: Int { max(0, -exponent) }
 
     var integer: Int64? {

@@ -72,7 +72,7 @@ package struct TypedColumn: Sendable {
         let object = json.flatMap { try? JSONObject($0) }
         return columns.map { column in
             Result { () throws(BridgeError) -> String? in
-                guard let json else { throw column.misfit("the value is not JSON") }
+                guard let json else { throw column.conversionError("the value is not JSON") }
                 return try column.cell(in: json, object: object)
             }
         }
@@ -95,26 +95,26 @@ package struct TypedColumn: Sendable {
                 var reader = try StrictJSON(json)
                 field = try reader.raw()
                 try reader.end()
-            } catch { throw misfit("the value is not valid JSON: \(error.reason)") }
+            } catch { throw conversionError("the value is not valid JSON: \(error.reason)") }
         }
         let null = Array("null".utf8)
         // As in queries, `_value` is a whole scalar or the total of a counter.
         let names = path == .value ? (object == nil ? [] : ["value"]) : path.names
         for (depth, name) in names.enumerated() where field != null {
             guard let parent = depth == 0 ? object : try? JSONObject(field) else {
-                throw misfit("what should contain '\(name)' is not an object")
+                throw conversionError("what should contain '\(name)' is not an object")
             }
             field = parent.members[name] ?? null
         }
         if field == null { return nil }
         // The error omits the value, because it is logged and a later erasure cannot clean logs.
         guard let text = JSONObject.scalar(of: field), let input = type.input(for: text) else {
-            throw misfit("the field '\(path)' does not fit \(type) exactly")
+            throw conversionError("the field '\(path)' does not fit \(type) exactly")
         }
         return input
     }
 
-    private func misfit(_ reason: String) -> BridgeError {
+    private func conversionError(_ reason: String) -> BridgeError {
         BridgeError("column '\(name)': \(reason)")
     }
 }

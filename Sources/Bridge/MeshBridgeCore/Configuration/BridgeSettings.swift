@@ -53,8 +53,8 @@ package struct BridgeSettings: Sendable {
             try SourceSettings(&$0, name: $1, stateNamespace: mesh.namespace)
         }
         definitions = file.definitions(in: "sinks").merging(file.definitions(in: "sources")) { $1 }
-        if let twice = sources.map(\.name).first(where: sinks.map(\.name).contains) {
-            throw file.failure("sources", "'\(twice)' is also the name of a sink")
+        if let duplicate = sources.map(\.name).first(where: sinks.map(\.name).contains) {
+            throw file.failure("sources", "'\(duplicate)' is also the name of a sink")
         }
         for source in sources {
             guard let sink = sinks.first(where: source.formsTableLoop) else { continue }

@@ -3,7 +3,7 @@
 package import MeshAPI
 
 /// An in-memory index of a connector's dead letters, by id and by the record that they concern.
-package struct LetterIndex: Sendable {
+package struct DeadLetterIndex: Sendable {
     /// Payloads are stored in one or more parts, so this bounds the letters' number and total size.
     package static let partsMax = 10_000
 
@@ -12,9 +12,9 @@ package struct LetterIndex: Sendable {
         /// When the payload was stored, by the server's clock rather than the bridge's.
         package let storedMs: UInt64
         /// Nil if the payload names no record.
-        package let change: LetterChange?
+        package let change: DeadLetterChange?
 
-        package init(_ letter: DeadLetter, storedMs: UInt64, change: LetterChange?) {
+        package init(_ letter: DeadLetter, storedMs: UInt64, change: DeadLetterChange?) {
             (self.letter, self.storedMs, self.change) = (letter, storedMs, change)
         }
     }
@@ -29,7 +29,7 @@ package struct LetterIndex: Sendable {
     package var nextSequence: UInt64 { lastSequence &+ 1 }
     package var records: [RecordAddress] { Array(idsByRecord.keys) }
 
-    package func hasRoom(for letter: DeadLetter) -> Bool {
+    package func hasCapacity(for letter: DeadLetter) -> Bool {
         letter.parts <= max(0, Self.partsMax - parts) + (entries[letter.id]?.letter.parts ?? 0)
     }
 
@@ -69,7 +69,7 @@ package struct LetterIndex: Sendable {
                 event.site == nil || event.site == change.record.site
             else { return false }
             if event.type == .retraction {
-                return change.author == event.author && change.life == event.life
+                return change.author == event.author && change.generation == event.life
                     && change.sequence ?? 0 > event.sequence ?? .max
             }
             guard event.type == .erasure else { return false }
@@ -77,7 +77,7 @@ package struct LetterIndex: Sendable {
             guard let matcher else { return event.key?.utf8.elementsEqual(key.utf8) == true }
             return matcher.covers(
                 key: key, writtenMs: change.writtenMs ?? entry.storedMs,
-                author: change.author, life: change.life, sequence: change.sequence
+                author: change.author, generation: change.generation, sequence: change.sequence
             )
         }.map(\.letter)
     }
@@ -85,11 +85,11 @@ package struct LetterIndex: Sendable {
 
 /// The change that a dead letter holds. Only a sink's event has a timestamp, an author and a
 /// sequence number, because a source's message was never written to the mesh.
-package struct LetterChange: Sendable {
+package struct DeadLetterChange: Sendable {
     let record: RecordAddress
     private(set) var writtenMs: UInt64?
     private(set) var author: String?
-    private(set) var life: String?
+    private(set) var generation: String?
     private(set) var sequence: UInt64?
 
     package init(to record: RecordAddress) { self.record = record }
@@ -98,6 +98,6 @@ package struct LetterChange: Sendable {
         guard event.type == .change, let key = event.key else { return nil }
         record = RecordAddress(namespace: event.namespace, site: event.site, key: key)
         (writtenMs, author) = (event.writtenMs, event.author)
-        (life, sequence) = (event.life, event.sequence)
+        (generation, sequence) = (event.life, event.sequence)
     }
 }

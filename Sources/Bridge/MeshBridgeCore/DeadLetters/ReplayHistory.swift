@@ -34,7 +34,9 @@ package struct ReplayHistory: Codable, Equatable, Sendable {
     /// Returns the write to send, or nil if the record has changed since the letter arrived.
     ///
     /// - Parameter requestKey: an idempotency key that has never been used.
-    package mutating func begin(_ entry: LetterIndex.Entry, over state: State?, requestKey: String)
+    package mutating func begin(
+        _ entry: DeadLetterIndex.Entry, over state: State?, requestKey: String
+    )
         -> Attempt?
     {
         guard entry.letter.superseded != true else { return nil }

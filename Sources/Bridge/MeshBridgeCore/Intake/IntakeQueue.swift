@@ -4,10 +4,10 @@
 ///
 /// A refused message becomes a dead letter before any later message for its key is written.
 /// Replaying dead letters relies on that order to decide which of the two is newer.
-package struct Intake: Sendable {
+package struct IntakeQueue: Sendable {
     package enum Step: Sendable {
         /// Send the queues concurrently. Each queue stops at its first refused write.
-        case write(lanes: [[RequestPlan.Request]])
+        case write(queues: [[RequestPlan.Request]])
         case storeLetter(Message, reason: String)
         /// Without a delay, only an operator ends the pause.
         case pause(reason: String, delay: Duration?)
@@ -18,7 +18,7 @@ package struct Intake: Sendable {
         case refused(String)
     }
 
-    package enum Wake: Sendable { case resumed, skipped, timedOut }
+    package enum WakeReason: Sendable { case resumed, skipped, timedOut }
 
     private struct Item {
         let message: Message
@@ -29,9 +29,9 @@ package struct Intake: Sendable {
 
     private let plan: RequestPlan
     private var items: ArraySlice<Item> = []
-    private var run = RefusalRun()
+    private var streak = RefusalStreak()
     /// What ended the last pause, if the first item has caused one.
-    private var wake: Wake?
+    private var wake: WakeReason?
 
     package init(plan: RequestPlan) { self.plan = plan }
 
@@ -39,7 +39,7 @@ package struct Intake: Sendable {
     package var blocking: Message? { items.first?.message }
 
     /// Replaces the batch. A streak of refusals carries over from the previous batch.
-    package mutating func hold(
+    package mutating func load(
         _ messages: [Message], mapping: (Message) throws(BridgeError) -> MappedWrite?
     ) {
         (items, wake) = ([], nil)
@@ -57,17 +57,19 @@ package struct Intake: Sendable {
     /// Returns the caller's next step, or nil once every message is durable.
     package mutating func next() -> Step? {
         guard let first = items.first else { return nil }
-        guard case .refused(let reason) = first.outcome else { return .write(lanes: lanes) }
+        guard case .refused(let reason) = first.outcome else { return .write(queues: queues) }
         if first.message.byteCount > first.message.body?.count ?? 0, wake != .skipped {
             return .pause(
                 reason: "a message has \(first.message.byteCount) bytes, and a dead letter keeps "
                     + "only \(Message.bodyBytesMax); 'meshctl bridge skip' gives up the rest",
                 delay: nil)
         }
-        guard run.isTooLong, wake == nil else { return .storeLetter(first.message, reason: reason) }
+        guard streak.isTooLong, wake == nil else {
+            return .storeLetter(first.message, reason: reason)
+        }
         return .pause(
-            reason: "\(run.count + 1) messages in a row were refused: \(reason)",
-            delay: run.nextProbeDelay())
+            reason: "\(streak.count + 1) messages in a row were refused: \(reason)",
+            delay: streak.nextProbeDelay())
     }
 
     package mutating func record(_ outcome: Outcome, at position: Int) {
@@ -78,7 +80,7 @@ package struct Intake: Sendable {
     /// Records that the blocking message is stored as a dead letter. Only a new dead letter counts
     /// towards the streak of refusals.
     package mutating func recordLetter(isNew: Bool) {
-        if isNew { run.recordRefusal() }
+        if isNew { streak.recordRefusal() }
         items.removeFirst()
         wake = nil
         dropWritten()
@@ -86,10 +88,10 @@ package struct Intake: Sendable {
 
     /// Unless it is skipped, the blocking message gets another attempt. If that is refused too, it
     /// becomes a dead letter, so that bad messages cannot stop an unattended source for good.
-    package mutating func proceed(after wake: Wake) {
+    package mutating func proceed(after wake: WakeReason) {
         guard let first = items.first else { return }
         self.wake = wake
-        if wake == .resumed { run.reset() }
+        if wake == .resumed { streak.reset() }
         if wake == .skipped {
             items[items.startIndex].outcome = first.outcome ?? .refused("skipped by an operator")
         } else if first.write != nil {
@@ -97,19 +99,19 @@ package struct Intake: Sendable {
         }
     }
 
-    private var lanes: [[RequestPlan.Request]] {
+    private var queues: [[RequestPlan.Request]] {
         var writes: RequestPlan.Request = []
         for (position, item) in zip(items.indices, items) where item.outcome != .written {
             guard item.outcome == nil, let write = item.write else { break }
             writes.append((position, write))
         }
-        return plan.lanes(for: writes)
+        return plan.queues(for: writes)
     }
 
     private mutating func dropWritten() {
         while items.first?.outcome == .written {
             items.removeFirst()
-            run.reset()
+            streak.reset()
             wake = nil
         }
     }

@@ -9,26 +9,26 @@ package struct RequestPlan: Sendable {
     private static let bytesMax = 700 << 10
 
     private let concurrency: Int
-    private let sharesRequests: Bool
+    private let batchesWrites: Bool
 
     /// - Parameter batchesWrites: must be false for a broker, because an idempotency key covers a
     ///   whole request, and a broker does not redeliver messages in the same groups.
-    package init(concurrency: Int, sharesRequests: Bool) {
-        (self.concurrency, self.sharesRequests) = (concurrency, sharesRequests)
+    package init(concurrency: Int, batchesWrites: Bool) {
+        (self.concurrency, self.batchesWrites) = (concurrency, batchesWrites)
     }
 
     /// Writes to the same key go into the same queue, which preserves their order.
-    func lanes(for writes: Request) -> [[Request]] {
+    func queues(for writes: Request) -> [[Request]] {
         let chains: [[Request]]
-        if sharesRequests {
-            chains = Self.group(writes) { "\($0.namespace)@\($0.site ?? "")" }.map(Self.pack)
+        if batchesWrites {
+            chains = Self.group(writes) { "\($0.namespace)@\($0.site ?? "")" }.map(Self.batch)
         } else {
             let groups = concurrency == 1 ? [writes] : Self.group(writes, by: \.key)
             chains = groups.map { $0.map { [$0] } }
         }
-        var lanes = [[Request]](repeating: [], count: min(concurrency, chains.count))
-        for (number, chain) in chains.enumerated() { lanes[number % concurrency] += chain }
-        return lanes
+        var queues = [[Request]](repeating: [], count: min(concurrency, chains.count))
+        for (number, chain) in chains.enumerated() { queues[number % concurrency] += chain }
+        return queues
     }
 
     private static func group(_ writes: Request, by name: (MappedWrite) -> String) -> [Request] {
@@ -36,8 +36,8 @@ package struct RequestPlan: Sendable {
             .sorted { $0[0].position < $1[0].position }
     }
 
-    private static func pack(_ writes: Request) -> [Request] {
-        var (requests, room) = ([Request](), 0)
+    private static func batch(_ writes: Request) -> [Request] {
+        var (requests, capacity) = ([Request](), 0)
         for member in writes {
             let size: Int =
                 switch member.write.effect {
@@ -47,12 +47,12 @@ package struct RequestPlan: Sendable {
                 // uses another endpoint.
                 case .increment, .patch: bytesMax
                 }
-            if size >= room || requests.last?.count == writesMax {
+            if size >= capacity || requests.last?.count == writesMax {
                 requests.append([])
-                room = bytesMax
+                capacity = bytesMax
             }
             requests[requests.count - 1].append(member)
-            room -= size
+            capacity -= size
         }
         return requests
     }

@@ -6,13 +6,13 @@
 /// the broker drop such a message without a trace.
 package struct MQTTDecoder: Sendable {
     /// Leaves room for the topic and the properties.
-    private static let keptBytesMax = Message.bodyBytesMax + (256 << 10)
+    private static let bodyBytesMax = Message.bodyBytesMax + (256 << 10)
 
     private let version: MQTTVersion
     private var header: [UInt8] = []
     /// The bytes of the current packet that are still to come; nil within its header.
     private var remaining: Int?
-    private var kept: [UInt8] = []
+    private var body: [UInt8] = []
     private var omitted = 0
 
     package init(_ version: MQTTVersion) { self.version = version }
@@ -31,14 +31,14 @@ package struct MQTTDecoder: Sendable {
                 continue
             }
             let taken = rest.prefix(wanted)
-            let room = Self.keptBytesMax - kept.count
-            kept += taken.prefix(room)
-            omitted += max(0, taken.count - room)
+            let capacity = Self.bodyBytesMax - body.count
+            body += taken.prefix(capacity)
+            omitted += max(0, taken.count - capacity)
             rest = rest.dropFirst(taken.count)
             remaining = wanted - taken.count
             guard remaining == 0 else { return packets }
             packets.append(
-                try MQTTPacket(type: header[0], bytes: kept, omitted: omitted, version: version))
+                try MQTTPacket(type: header[0], bytes: body, omitted: omitted, version: version))
             self = MQTTDecoder(version)
         }
     }

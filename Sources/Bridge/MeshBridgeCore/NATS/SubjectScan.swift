@@ -16,12 +16,12 @@ package struct SubjectScan: Sendable {
 
     /// Takes the sequence number that each request found, and returns which of them to visit.
     package mutating func advance(found: [UInt64?]) -> [Bool] {
-        var room = Self.inFlightMax - ranges.count
+        var capacity = Self.inFlightMax - ranges.count
         return zip(exchange(&ranges, with: []), found).map { range, sequence in
             guard let sequence, range.contains(sequence) else { return false }
             let (start, end) = (sequence + 1, range.upperBound)
-            let middle = room > 0 ? start + (end - start) / 2 : end
-            room -= 1
+            let middle = capacity > 0 ? start + (end - start) / 2 : end
+            capacity -= 1
             ranges += [start..<middle, middle..<end].filter { !$0.isEmpty }
             return true
         }

@@ -9,14 +9,14 @@ package import MeshAPI
 /// process counts as alive only once it is seen to write, so the record of a killed process is not
 /// mistaken for a live one, and no clocks are compared.
 package struct StatusClaim: Sendable {
-    package enum Place: Sendable { case primary, secondary }
+    package enum StatusSlot: Sendable { case primary, secondary }
 
     package static let reportInterval = Duration.seconds(15)
     private static let silenceMax = reportInterval * 3
     /// One overwrite can be a predecessor's late write, or a newcomer's first report.
-    private static let overwritesOfDuplicate = 2
+    private static let duplicateThreshold = 2
 
-    private struct Sighting {
+    private struct SeenStatus {
         let status: ConnectorStatus
         let at: Duration
     }
@@ -27,12 +27,12 @@ package struct StatusClaim: Sendable {
     private var hasObserved = false
     private var ownsPrimary = false
     /// The latest primary record of another process, until that process stops or falls silent.
-    private var rival: Sighting?
+    private var rival: SeenStatus?
     private var lastForeign: ConnectorStatus?
     private var isRivalAlive = false
     private var overwrites = 0
-    private var secondary: Sighting?
-    private var written: Sighting?
+    private var secondary: SeenStatus?
+    private var written: SeenStatus?
 
     package init(instance: String?) { self.instance = instance }
 
@@ -43,12 +43,14 @@ package struct StatusClaim: Sendable {
         (self.role, self.now) = (role, now)
         let primary = records.first { $0.secondary != true }
         let second = records.first { $0.secondary == true }
-        if second != secondary?.status { secondary = second.map { Sighting(status: $0, at: now) } }
+        if second != secondary?.status {
+            secondary = second.map { SeenStatus(status: $0, at: now) }
+        }
         ownsPrimary = primary?.instance == instance
         if let primary, !ownsPrimary, primary != lastForeign {
             if primary.instance != rival?.status.instance { overwrites = 0 }
             if role == .active, primary.state != .standby, written != nil { overwrites += 1 }
-            (rival, lastForeign) = (Sighting(status: primary, at: now), primary)
+            (rival, lastForeign) = (SeenStatus(status: primary, at: now), primary)
             isRivalAlive = hasObserved
         }
         if let last = rival, primary == nil || last.status.state == .stopped || isSilent(last) {
@@ -59,7 +61,7 @@ package struct StatusClaim: Sendable {
         hasObserved = true
     }
 
-    package var place: Place {
+    package var slot: StatusSlot {
         guard role != .active, !ownsPrimary, let rival else { return .primary }
         let outranksUs = role == .standby && rival.status.state != .standby
         return isRivalAlive || outranksUs ? .secondary : .primary
@@ -70,44 +72,44 @@ package struct StatusClaim: Sendable {
 
     /// The other process that is active as well.
     package var duplicate: String? {
-        guard let rival, overwrites >= Self.overwritesOfDuplicate else { return nil }
+        guard let rival, overwrites >= Self.duplicateThreshold else { return nil }
         return rival.status.process ?? "an older release"
     }
 
     /// True if the secondary record is this process's former one, or its writer has gone.
     package var shouldDeleteSecondary: Bool {
-        guard place == .primary, let secondary else { return false }
+        guard slot == .primary, let secondary else { return false }
         return secondary.status.instance == instance || isSilent(secondary)
     }
 
     package func report(_ status: ConnectorStatus) -> ConnectorStatus? {
         var status = status
-        status.secondary = place == .secondary ? true : nil
+        status.secondary = slot == .secondary ? true : nil
         guard let written else { return status }
         // Known duplicates would otherwise overwrite each other without a break.
-        let isDisplaced = place == .primary && !ownsPrimary && duplicate == nil
+        let isDisplaced = slot == .primary && !ownsPrimary && duplicate == nil
         let isDue = now - written.at >= Self.reportInterval
-        return isDisplaced || isDue || status.hasNews(since: written.status) ? status : nil
+        return isDisplaced || isDue || status.hasUrgentChange(since: written.status) ? status : nil
     }
 
     package mutating func didWrite(_ status: ConnectorStatus) {
-        written = Sighting(status: status, at: now)
+        written = SeenStatus(status: status, at: now)
     }
 
     /// The status to write at shutdown, or nil if another process owns the primary record.
     package func lastReport(_ status: ConnectorStatus) -> ConnectorStatus? {
-        guard place == .primary, written != nil || rival == nil else { return nil }
+        guard slot == .primary, written != nil || rival == nil else { return nil }
         var status = status
         (status.state, status.error, status.duplicate) = (.stopped, nil, nil)
         return status
     }
 
-    private func isSilent(_ sighting: Sighting) -> Bool { now - sighting.at > Self.silenceMax }
+    private func isSilent(_ observed: SeenStatus) -> Bool { now - observed.at > Self.silenceMax }
 }
 
 extension ConnectorStatus {
     /// Whether anything has changed that should not wait for the next periodic report.
-    fileprivate func hasNews(since earlier: ConnectorStatus) -> Bool {
+    fileprivate func hasUrgentChange(since earlier: ConnectorStatus) -> Bool {
         withoutGauges != earlier.withoutGauges || (earlier.lagEvents > 0 && lagEvents == 0)
             || (earlier.lagEvents == 0 && lagEvents > 0 && state == .retrying)
     }

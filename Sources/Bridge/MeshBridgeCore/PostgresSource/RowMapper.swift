@@ -49,13 +49,13 @@ package struct RowMapper: Sendable {
         else { throw BridgeError("PostgreSQL sent a row that does not match its table") }
         let old = change.old.map(layout.select)
         // A row without a valid address had no record.
-        let vacated = old.flatMap { try? address(of: $0) }
+        let oldAddress = old.flatMap { try? address(of: $0) }
         var new = change.new ?? []
         for (index, value) in zip(new.indices, change.old ?? [])
         where new[index] == .unchanged && relation.identity.contains(index) { new[index] = value }
         let selected = change.new == nil ? nil : layout.select(new)
         if layout.hasOldValues, selected == old { return }
-        if let vacated { batch.add(Message(topic: topic, row: nil, record: vacated)) }
+        if let oldAddress { batch.add(Message(topic: topic, row: nil, record: oldAddress)) }
         guard let selected else { return }
         let partial: Message? = message(for: selected)
         batch.matches.record(isMatch: partial != nil)

@@ -10,13 +10,13 @@ internal import MeshAPI
 /// and *probes* the target with them at long intervals. Times come from a monotonic clock.
 package struct DeliveryQueue: Sendable {
     /// The upper limit of `probeLength`.
-    private static let probeLengthMax = 8 * RefusalRun.limit
+    private static let probeLengthMax = 8 * RefusalStreak.limit
 
     package enum Step: Sendable {
         /// Call `beginSend`, the sink, and `finishSend`.
         case send
         /// Store a dead letter, and then call `didStoreLetter`.
-        case file(Delivery, reason: String)
+        case storeLetter(Delivery, reason: String)
         case wait(Duration)
         /// Only `resume` ends this.
         case halted
@@ -28,35 +28,37 @@ package struct DeliveryQueue: Sendable {
     /// Why the target last asked for a retry, and since when it has confirmed nothing.
     package private(set) var deferral: (reason: String, since: Duration)?
     /// The dead letters from the current streak of refusals. A pause puts them back in the queue.
-    package private(set) var recallable: [Delivery] = []
+    package private(set) var streakLetters: [Delivery] = []
     /// Requeued dead letters that the target has confirmed. Remove them after the batch's commit.
-    package private(set) var redeemed: [Delivery] = []
+    package private(set) var deliveredLetters: [Delivery] = []
 
-    private var batch = HeldBatch([])
+    private var batch = PendingBatch([])
     private var inFlight: [Int] = []
     private var suspects: [(index: Int, reason: String)] = []
-    private var filings: ArraySlice<(delivery: Delivery, reason: String)> = []
+    private var unstoredLetters: ArraySlice<(delivery: Delivery, reason: String)> = []
     /// The ids of the queued deliveries that are also stored as dead letters.
-    private var recalled: Set<String> = []
-    private var pace = SendPace()
-    private var run = RefusalRun()
+    private var requeuedIDs: Set<String> = []
+    private var pacer = SendPacer()
+    private var streak = RefusalStreak()
     private var notBefore = Duration.zero
     private var isHalted = false
     /// How many refusals end the next probe. It grows, to get past events that really are bad.
-    private var probeLength = RefusalRun.limit
+    private var probeLength = RefusalStreak.limit
     /// How many refusals after `resume` become dead letters at once, and how many of those remain.
-    private var waiver = (size: 0, left: 0)
+    private var refusalBudget = (size: 0, left: 0)
 
     package init() {}
 
     /// The delivery that all others wait for.
     package var blocking: Delivery? { batch.pending.first.map { batch.deliveries[$0] } }
-    private var held: [Delivery] { batch[batch.pending] }
+    private var pending: [Delivery] { batch[batch.pending] }
 
     /// Replaces the batch. If the last one was not done, the feed must repeat its events.
     package mutating func load(_ deliveries: [Delivery]) {
-        if !suspects.isEmpty, pauseReason == nil { endRun() }
-        (batch, suspects, filings, recalled, redeemed) = (HeldBatch(deliveries), [], [], [], [])
+        if !suspects.isEmpty, pauseReason == nil { endStreak() }
+        (batch, suspects, unstoredLetters, requeuedIDs, deliveredLetters) = (
+            PendingBatch(deliveries), [], [], [], []
+        )
     }
 
     /// Whether a probe could use later events, whose confirmation would end the pause.
@@ -66,19 +68,23 @@ package struct DeliveryQueue: Sendable {
     }
 
     /// Extends the batch. Call this only while `wantsMore` is true.
-    package mutating func append(_ deliveries: [Delivery]) { batch = HeldBatch(held + deliveries) }
+    package mutating func append(_ deliveries: [Delivery]) {
+        batch = PendingBatch(pending + deliveries)
+    }
 
     package func step(at now: Duration) -> Step {
-        if let (delivery, reason) = filings.first { return .file(delivery, reason: reason) }
+        if let (delivery, reason) = unstoredLetters.first {
+            return .storeLetter(delivery, reason: reason)
+        }
         if batch.pending.isEmpty { return .done }
         if isHalted { return .halted }
         return now < notBefore ? .wait(notBefore - now) : .send
     }
 
-    package mutating func finishFiling() { filings.removeFirst() }
+    package mutating func didStoreLetter() { unstoredLetters.removeFirst() }
 
     package mutating func beginSend(_ window: SendWindow) -> [Delivery] {
-        inFlight = batch.take(window, limit: pace.limit)
+        inFlight = batch.take(window, limit: pacer.limit)
         return batch[inFlight]
     }
 
@@ -87,9 +93,9 @@ package struct DeliveryQueue: Sendable {
     /// - Parameter jitter: a random number from 0 to 1.
     package mutating func finishSend(_ report: SendReport, at now: Duration, jitter: Double) {
         let sent = exchange(&inFlight, with: [])
-        if recalled.isEmpty, report.outcomes.count == sent.count, report.isAllConfirmed {
+        if requeuedIDs.isEmpty, report.outcomes.count == sent.count, report.isAllConfirmed {
             noteConfirmation()
-            return pace.speedUp(after: sent.count)
+            return pacer.speedUp(after: sent.count)
         }
         var (undecided, confirmed) = ([Int](), 0)
         var (retryAfter, haltReason): (Duration?, String?)
@@ -110,117 +116,117 @@ package struct DeliveryQueue: Sendable {
             }
             undecided.append(index)
         }
-        batch.putBack(undecided)
+        batch.requeue(undecided)
         // If nothing got a response, the earlier reason for the deferral is out of date.
         if report.outcomes.allSatisfy({ $0 == nil }) { deferral = nil }
         if retryAfter != nil || undecided.count == sent.count {
-            let delay = pace.slowDown(
+            let delay = pacer.slowDown(
                 confirmed: confirmed, retryAfter: retryAfter ?? .zero, jitter: jitter)
             notBefore = now + delay
         } else if undecided.isEmpty {
-            pace.speedUp(after: sent.count)
+            pacer.speedUp(after: sent.count)
         } else {
-            pace.narrow(to: sent.count - undecided.count)
+            pacer.narrow(to: sent.count - undecided.count)
         }
-        judgeSuspects(at: now)
+        resolveSuspects(at: now)
         if let haltReason { (isHalted, pauseReason) = (true, haltReason) }
     }
 
     /// Ends a pause. The deliveries that caused it become dead letters if they are refused again.
     package mutating func resume() {
-        if run.isTooLong {
-            waiver.left = waiver.size
-            waiver.size = min(2 * waiver.size, PageBatch.eventsMax)
-            run.reset()
+        if streak.isTooLong {
+            refusalBudget.left = refusalBudget.size
+            refusalBudget.size = min(2 * refusalBudget.size, PageBatch.eventsMax)
+            streak.reset()
         }
         (pauseReason, isHalted, notBefore) = (nil, false, .zero)
     }
 
     /// Makes a held delivery a dead letter, and ends a pause.
     package mutating func skip(_ delivery: Delivery, at now: Duration) {
-        guard held.contains(where: { $0.id == delivery.id }) else { return }
+        guard pending.contains(where: { $0.id == delivery.id }) else { return }
         batch.remove { $0.id == delivery.id }
         let cause = (pauseReason ?? deferral?.reason).map { ": \($0)" } ?? ""
-        filings.append((delivery, reason: "skipped by an operator" + cause))
+        unstoredLetters.append((delivery, reason: "skipped by an operator" + cause))
         (deferral, pauseReason, isHalted, notBefore) = (nil, nil, false, .zero)
-        endRun()
-        judgeSuspects(at: now)
+        endStreak()
+        resolveSuspects(at: now)
     }
 
     /// Forgets deliveries that must be neither sent nor stored, such as erased ones.
     package mutating func drop(at now: Duration, where isDropped: (Delivery) -> Bool) {
         batch.remove(where: isDropped)
         suspects.removeAll { [batch] in isDropped(batch.deliveries[$0.index]) }
-        recallable.removeAll(where: isDropped)
-        judgeSuspects(at: now)
+        streakLetters.removeAll(where: isDropped)
+        resolveSuspects(at: now)
         if batch.pending.isEmpty, !isHalted { pauseReason = nil }
     }
 
     /// Call this when dead letters were replayed, discarded or erased.
-    package mutating func forgetLetters() { recallable = [] }
+    package mutating func forgetLetters() { streakLetters = [] }
 
     private mutating func confirm(_ delivery: Delivery) {
-        if !recalled.isEmpty, recalled.remove(delivery.id) != nil {
-            redeemed.append(delivery)
+        if !requeuedIDs.isEmpty, requeuedIDs.remove(delivery.id) != nil {
+            deliveredLetters.append(delivery)
         }
         noteConfirmation()
     }
 
     private mutating func noteConfirmation() {
-        fileSuspects()
-        endRun()
-        (pauseReason, deferral, waiver) = (nil, nil, (0, 0))
+        deadLetterSuspects()
+        endStreak()
+        (pauseReason, deferral, refusalBudget) = (nil, nil, (0, 0))
     }
 
-    private mutating func endRun() {
-        run.reset()
-        (recallable, probeLength) = ([], RefusalRun.limit)
+    private mutating func endStreak() {
+        streak.reset()
+        (streakLetters, probeLength) = ([], RefusalStreak.limit)
     }
 
     private mutating func refuse(_ index: Int, reason: String) {
         deferral = nil
-        if waiver.left > 0 {
-            waiver.left -= 1
-            fileSuspects()
-            filings.append((batch.deliveries[index], reason: reason))
+        if refusalBudget.left > 0 {
+            refusalBudget.left -= 1
+            deadLetterSuspects()
+            unstoredLetters.append((batch.deliveries[index], reason: reason))
         } else {
             suspects.append((index, reason))
             // Erasures do not count: a new sink gets all past ones in a row, and its target may not
             // support them.
-            if batch.deliveries[index].event.type != .erasure { run.recordRefusal() }
+            if batch.deliveries[index].event.type != .erasure { streak.recordRefusal() }
         }
     }
 
-    private mutating func judgeSuspects(at now: Duration) {
+    private mutating func resolveSuspects(at now: Duration) {
         guard let reason = suspects.last?.reason else { return }
-        if run.isTooLong {
+        if streak.isTooLong {
             let isProbing = pauseReason != nil && suspects.count < probeLength
             if !isProbing || batch.pending.isEmpty { pause(reason, at: now) }
         } else if batch.pending.isEmpty {
-            recallable += suspects.map { batch.deliveries[$0.index] }.filter {
+            streakLetters += suspects.map { batch.deliveries[$0.index] }.filter {
                 $0.event.type == .change
             }
-            fileSuspects()
+            deadLetterSuspects()
         }
     }
 
-    private mutating func fileSuspects() {
+    private mutating func deadLetterSuspects() {
         for (index, reason) in exchange(&suspects, with: []) {
-            filings.append((batch.deliveries[index], reason: reason))
+            unstoredLetters.append((batch.deliveries[index], reason: reason))
         }
     }
 
     private mutating func pause(_ reason: String, at now: Duration) {
-        waiver.size = max(waiver.size, recallable.count + suspects.count)
-        recalled.formUnion(recallable.map(\.id))
-        batch.putBack(suspects.map(\.index))
-        batch = HeldBatch(recallable + held)
-        (suspects, recallable) = ([], [])
+        refusalBudget.size = max(refusalBudget.size, streakLetters.count + suspects.count)
+        requeuedIDs.formUnion(streakLetters.map(\.id))
+        batch.requeue(suspects.map(\.index))
+        batch = PendingBatch(streakLetters + pending)
+        (suspects, streakLetters) = ([], [])
         probeLength = min(2 * probeLength, Self.probeLengthMax)
-        pace.narrow(to: 1)
-        notBefore = max(notBefore, now + run.nextProbeDelay())
+        pacer.narrow(to: 1)
+        notBefore = max(notBefore, now + streak.nextProbeDelay())
         if !isHalted {
-            pauseReason = "\(RefusalRun.limit) or more events in a row were refused: \(reason)"
+            pauseReason = "\(RefusalStreak.limit) or more events in a row were refused: \(reason)"
         }
     }
 }

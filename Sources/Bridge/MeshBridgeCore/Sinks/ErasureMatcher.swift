@@ -34,19 +34,19 @@ package struct ErasureMatcher: Sendable {
     /// Whether the key matches and the version precedes the erasure, by log position or by time. A
     /// deletion without a version has no timestamp, and counts as earlier.
     package func covers(
-        key: String, writtenMs: UInt64?, author: String?, life: String?, sequence: UInt64?
+        key: String, writtenMs: UInt64?, author: String?, generation: String?, sequence: UInt64?
     ) -> Bool {
-        let isPlaced: Bool = erased.places.contains {
-            $0.author == author && $0.life == life && sequence ?? .max <= $0.sequence
+        let isEarlierInLog: Bool = erased.places.contains {
+            $0.author == author && $0.life == generation && sequence ?? .max <= $0.sequence
         }
-        return (isPlaced || writtenMs ?? 0 <= erased.beforeMs) && matches(key)
+        return (isEarlierInLog || writtenMs ?? 0 <= erased.beforeMs) && matches(key)
     }
 
     /// - Parameter event: an event of the erasure's scope.
     package func covers(_ event: FeedEvent) -> Bool {
         guard let key = event.key else { return false }
         return covers(
-            key: key, writtenMs: event.writtenMs, author: event.author, life: event.life,
+            key: key, writtenMs: event.writtenMs, author: event.author, generation: event.life,
             sequence: event.sequence)
     }
 }

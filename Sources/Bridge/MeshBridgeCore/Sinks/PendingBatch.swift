@@ -4,13 +4,13 @@ internal import MeshAPI
 
 /// The deliveries of a sink's batch, and which of them still have to be sent. Order matters only
 /// within a scope, which is a namespace or one site's part of it.
-struct HeldBatch: Sendable {
+struct PendingBatch: Sendable {
     let deliveries: [Delivery]
     /// Indices of `deliveries`, in ascending order.
     private(set) var pending: [Int]
     /// The number of each delivery's scope. Only `onePerScope` fills this.
-    private var lanes: [Int] = []
-    private var laneCount = 0
+    private var scopeNumbers: [Int] = []
+    private var scopeCount = 0
 
     init(_ deliveries: [Delivery]) {
         self.deliveries = deliveries
@@ -28,22 +28,22 @@ struct HeldBatch: Sendable {
             defer { pending.removeFirst(min(limit, pending.count)) }
             return Array(pending.prefix(limit))
         }
-        if lanes.isEmpty { numberLanes() }
-        var (taken, passed, busy) = ([Int](), [Int](), Set<Int>())
+        if scopeNumbers.isEmpty { numberScopes() }
+        var (taken, skipped, busy) = ([Int](), [Int](), Set<Int>())
         for index in pending {
-            if busy.insert(lanes[index]).inserted {
+            if busy.insert(scopeNumbers[index]).inserted {
                 taken.append(index)
             } else {
-                passed.append(index)
+                skipped.append(index)
             }
-            if taken.count == min(limit, laneCount) { break }
+            if taken.count == min(limit, scopeCount) { break }
         }
-        if taken.count < limit { laneCount = taken.count }
-        pending.replaceSubrange(..<(taken.count + passed.count), with: passed)
+        if taken.count < limit { scopeCount = taken.count }
+        pending.replaceSubrange(..<(taken.count + skipped.count), with: skipped)
         return taken
     }
 
-    mutating func putBack(_ indices: [Int]) {
+    mutating func requeue(_ indices: [Int]) {
         if !indices.isEmpty { pending = (indices + pending).sorted() }
     }
 
@@ -51,13 +51,13 @@ struct HeldBatch: Sendable {
         pending.removeAll { [deliveries] in isRemoved(deliveries[$0]) }
     }
 
-    private mutating func numberLanes() {
+    private mutating func numberScopes() {
         var numbers: [String: Int] = [:]
-        lanes = deliveries.map { delivery in
+        scopeNumbers = deliveries.map { delivery in
             let number = numbers[delivery.event.scope] ?? numbers.count
             numbers[delivery.event.scope] = number
             return number
         }
-        laneCount = numbers.count
+        scopeCount = numbers.count
     }
 }

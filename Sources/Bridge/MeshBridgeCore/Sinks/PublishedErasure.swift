@@ -41,7 +41,7 @@ package struct PublishedErasure: Sendable {
         let isLater = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
         return matcher.covers(
             key: key, writtenMs: isLater ? .max : beforeMs, author: attributes.scalar("author"),
-            life: attributes.scalar("life"),
+            generation: attributes.scalar("life"),
             sequence: attributes.scalar("logsequence").flatMap { UInt64($0) })
     }
 

@@ -20,7 +20,7 @@ package struct ReadAhead: Sendable {
     package var isEmpty: Bool { closed.isEmpty && open.progress == nil }
 
     /// - Parameter busy: how long the sink has spent on its current batch.
-    package func hasRoom(busy: Duration) -> Bool {
+    package func hasCapacity(busy: Duration) -> Bool {
         closed.count < (isResetting && busy >= Self.slowBatch ? Self.batchesMax : 1)
     }
 

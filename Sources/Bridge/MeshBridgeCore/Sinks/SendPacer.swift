@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Adapts the size of a sink's sends, and the delay between them, to the target's back-pressure.
-package struct SendPace: Sendable {
+package struct SendPacer: Sendable {
     private static let delayMin = Duration.milliseconds(20)
     private static let delayMax = Duration.seconds(15)
     private static let retryAfterMax = Duration.seconds(3600)

@@ -57,7 +57,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
     }
 
     /// Two lists of servers that overlap belong to one cluster.
-    package func isSamePlace(as other: SinkDestination) -> Bool {
+    package func isSameTarget(as other: SinkDestination) -> Bool {
         fingerprint == other.fingerprint
             || (storage != nil && storage == other.storage
                 && servers.contains(where: other.servers.contains))

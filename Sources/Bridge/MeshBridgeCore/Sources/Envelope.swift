@@ -13,7 +13,7 @@ struct Envelope {
     let type: CloudEventType?
     /// A hash of the source and the id, which is equal for all copies of the event in either mode.
     /// It is nil for an empty id, which would make all events of a source look like duplicates.
-    let identity: String?
+    let dedupID: String?
     private let attributes: [String: String]
     /// Nil in binary mode.
     private let object: JSONObject?
@@ -24,7 +24,7 @@ struct Envelope {
         else { return nil }
         (self.source, self.attributes, self.object) = (source, attributes, object)
         self.type = CloudEventType(rawValue: type)
-        identity = id.isEmpty ? nil : Fingerprint.of([source, id])
+        dedupID = id.isEmpty ? nil : Fingerprint.of([source, id])
     }
 
     /// Recognizes an event by its content, because not every broker keeps the content type.
@@ -73,13 +73,13 @@ struct Envelope {
         if let object {
             let contentType = attributes["datacontenttype"] ?? "application/json"
             message.replaceBody(with: try data(of: object, contentType: contentType))
-            (message.id, message.contentType) = (identity ?? outer.id, contentType)
+            (message.id, message.contentType) = (dedupID ?? outer.id, contentType)
             message.key = subject ?? outer.key
             message.headers.merge(attributes) { _, attribute in attribute }
         } else {
             // The broker's values take precedence, because the keys of stored records contain them.
             if type == .deleted { message.replaceBody(with: nil) }
-            (message.id, message.key) = (outer.id ?? identity, outer.key ?? subject)
+            (message.id, message.key) = (outer.id ?? dedupID, outer.key ?? subject)
             message.contentType = outer.contentType ?? attributes["datacontenttype"]
             message.headers.merge(attributes) { header, _ in header }
         }

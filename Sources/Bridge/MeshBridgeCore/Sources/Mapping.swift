@@ -185,7 +185,7 @@ package struct Mapping: Sendable {
         let write = MappedWrite(
             namespace: try render(namespace, for: parsed),
             site: try site.map { site throws(BridgeError) in try render(site, for: parsed) },
-            key: try render(key, for: parsed), effect: effect, messageID: parsed.identity)
+            key: try render(key, for: parsed), effect: effect, messageID: parsed.dedupID)
         guard Name.isValidNamespace(write.namespace) else {
             throw BridgeError("'\(write.namespace.prefix(80))' is not a valid namespace")
         }
@@ -204,7 +204,7 @@ package struct Mapping: Sendable {
             guard let amount = Int64(text) else {
                 throw BridgeError("the amount '\(text.prefix(80))' is not an integer")
             }
-            guard parsed.identity != nil else {
+            guard parsed.dedupID != nil else {
                 throw BridgeError("an increment needs a message id to count once; set 'id'")
             }
             return .increment(amount)

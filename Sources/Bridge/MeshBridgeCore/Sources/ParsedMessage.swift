@@ -7,12 +7,12 @@ internal import MeshQuery
 struct ParsedMessage {
     private(set) var message: Message
     /// The deduplication id, which is equal for all redeliveries of the message.
-    private(set) var identity: String?
+    private(set) var dedupID: String?
     private let json: Result<JSONObject, StrictJSON.Failure>
 
-    init(_ message: Message, identity: String? = nil) {
+    init(_ message: Message, dedupID: String? = nil) {
         self.message = message
-        self.identity = identity ?? message.id
+        self.dedupID = dedupID ?? message.id
         do { json = .success(try JSONObject(message.body ?? [])) } catch { json = .failure(error) }
     }
 
@@ -34,10 +34,10 @@ struct ParsedMessage {
         guard let envelope = structured ?? Envelope(headers: message.headers) else { return outer }
         let isMarker = ![nil, .appended, .updated, .deleted].contains(envelope.type)
         if isMarker || envelope.source.hasPrefix(ownSource) { return nil }
-        return Self(try envelope.unwrap(message), identity: envelope.identity)
+        return Self(try envelope.unwrap(message), dedupID: envelope.dedupID)
     }
 
-    mutating func setID(_ id: String) { (message.id, identity) = (id, id) }
+    mutating func setID(_ id: String) { (message.id, dedupID) = (id, id) }
 
     private func object(for user: @autoclosure () -> String) throws(BridgeError) -> JSONObject {
         do { return try json.get() } catch {

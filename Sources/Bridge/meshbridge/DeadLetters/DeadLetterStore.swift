@@ -6,7 +6,7 @@ import MeshClient
 
 /// Stores one connector's dead letters as mesh records. Each letter has a metadata record, and its
 /// payload is split into parts that fit a record.
-struct LetterStore: Sendable {
+struct DeadLetterStore: Sendable {
     static let partBytesMax = 48 << 10
     private static let batchWritesMax = 1000
 
@@ -23,7 +23,7 @@ struct LetterStore: Sendable {
         for record in try await list(keys.deadLetters) {
             if let letter = try? MeshJSON.decode(DeadLetter.self, from: record.body),
                 record.key == keys.deadLetters + letter.id,
-                (0...LetterIndex.partsMax).contains(letter.parts)
+                (0...DeadLetterIndex.partsMax).contains(letter.parts)
             {
                 letters.append(letter)
             } else {

@@ -15,18 +15,18 @@ struct DeadLettersFull: Error, CustomStringConvertible {
 /// erased (permanently removed) records. The connector's runner calls one method at a time.
 actor DeadLetters<Payload: Codable & Sendable> {
     /// Delivers a payload again, and returns the reason if its letter must stay.
-    typealias Replay = @Sendable (Payload, LetterIndex.Entry) async throws -> String?
+    typealias Replay = @Sendable (Payload, DeadLetterIndex.Entry) async throws -> String?
 
     private static var pollInterval: Duration { .seconds(2) }
     private static var reviewInterval: Duration { .seconds(15) }
     /// How long requests may keep the connector from its other work.
-    private static var turn: Duration { .seconds(1) }
+    private static var timeSlice: Duration { .seconds(1) }
     private static var textLengthMax: Int { 700 }
 
-    nonisolated let store: LetterStore
+    nonisolated let store: DeadLetterStore
     private let monitor: Monitor
-    private let change: @Sendable (Payload) -> LetterChange?
-    private var index = LetterIndex() { didSet { monitor.setDeadLetters(index.entries.count) } }
+    private let change: @Sendable (Payload) -> DeadLetterChange?
+    private var index = DeadLetterIndex() { didSet { monitor.setDeadLetters(index.entries.count) } }
     /// The ids with a request, in arrival order.
     private var queue: ArraySlice<String> = []
     /// The erasures that every letter in the index has been compared with.
@@ -39,15 +39,15 @@ actor DeadLetters<Payload: Codable & Sendable> {
     ///   because a corrected mapping can find a record that was unknown when the letter arrived.
     init(
         mesh: MeshSession, monitor: Monitor, ack: String?,
-        change: @escaping @Sendable (Payload) -> LetterChange?
+        change: @escaping @Sendable (Payload) -> DeadLetterChange?
     ) {
-        store = LetterStore(mesh: mesh, keys: monitor.keys, ack: ack)
+        store = DeadLetterStore(mesh: mesh, keys: monitor.keys, ack: ack)
         self.monitor = monitor
         self.change = change
     }
 
     init(mesh: MeshSession, monitor: Monitor, ack: String?) where Payload == FeedEvent {
-        self.init(mesh: mesh, monitor: monitor, ack: ack) { LetterChange($0) }
+        self.init(mesh: mesh, monitor: monitor, ack: ack) { DeadLetterChange($0) }
     }
 
     var isDue: Bool { !queue.isEmpty || .now >= nextPoll }
@@ -62,12 +62,12 @@ actor DeadLetters<Payload: Codable & Sendable> {
         if reading.condition.role == .standby {
             // An active process of the same name has the same letters, and looks after them.
             let own: ConnectorStatus = reading.status
-            let hasActiveTwin: Bool = reading.site.contains {
+            let hasActivePeer: Bool = reading.site.contains {
                 $0.name == own.name && $0.instance != own.instance && $0.secondary != true
                     && [.running, .retrying].contains($0.state)
                     && !$0.isStale(nowMs: WallClock.milliseconds)
             }
-            if hasActiveTwin { return }
+            if hasActivePeer { return }
         }
         if index.entries.isEmpty { return }
         try await applyErasures()
@@ -78,12 +78,13 @@ actor DeadLetters<Payload: Codable & Sendable> {
 
     /// Stores a letter as the latest. A repeated id replaces the earlier letter.
     func add(_ payload: Payload, id: String, subject: String, reason: String) async throws {
-        let parts = Array(try JSONEncoder().encode(payload)).chunks(of: LetterStore.partBytesMax)
+        let parts = Array(try JSONEncoder().encode(payload)).chunks(
+            of: DeadLetterStore.partBytesMax)
         var letter = DeadLetter(
-            id: id, subject: Self.abridge(subject), reason: Self.abridge(reason),
+            id: id, subject: Self.truncate(subject), reason: Self.truncate(reason),
             failedMs: WallClock.milliseconds, parts: parts.count)
         letter.sequence = index.nextSequence
-        guard index.hasRoom(for: letter) else { throw DeadLettersFull() }
+        guard index.hasCapacity(for: letter) else { throw DeadLettersFull() }
         if contains(id) { queue = [] }
         try await store.add(letter, parts: parts, replacing: index.entries[id]?.letter)
         try await insert(letter, payload: payload)
@@ -131,13 +132,13 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func serve(replay: Replay) async throws {
         guard isDue else { return }
         nextPoll = .now + Self.pollInterval
-        do { try await takeTurn(replay: replay) } catch {
+        do { try await runTimeSlice(replay: replay) } catch {
             queue = []
             throw error
         }
     }
 
-    private func takeTurn(replay: Replay) async throws {
+    private func runTimeSlice(replay: Replay) async throws {
         if .now >= nextReview { try await review() }
         if queue.isEmpty, let requests = try await store.requests() {
             if !requests.keys.allSatisfy({ contains($0) }) { try await refresh() }
@@ -145,7 +146,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         }
         if queue.isEmpty { return }
         guard try await applyErasures() else { return queue.removeAll() }
-        let end = ContinuousClock.now + Self.turn
+        let end = ContinuousClock.now + Self.timeSlice
         while let id = queue.first, .now < end {
             try await serveRequest(for: id, replay: replay)
             queue = queue.dropFirst()
@@ -163,7 +164,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
                 }
                 reason = refusal
             }
-            entry.letter.reason = Self.abridge(reason)
+            entry.letter.reason = Self.truncate(reason)
             // A letter without a sequence is ordered by this time.
             if entry.letter.sequence != nil { entry.letter.failedMs = WallClock.milliseconds }
             try await store.update([entry.letter])
@@ -184,7 +185,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         let (letters, invalid) = try await store.letters()
         monitor.setWarning("invalid_letter", invalid.first.map { "\($0) is no valid dead letter" })
         for id in Set(index.entries.keys).subtracting(letters.map(\.id)) { index.remove(id) }
-        if index.entries.isEmpty { try await insertSmall(among: letters) }
+        if index.entries.isEmpty { try await insertSinglePart(among: letters) }
         for letter in letters {
             if var entry = index.entries[letter.id], entry.letter.sequence == letter.sequence {
                 entry.letter = letter
@@ -197,7 +198,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     }
 
     /// Loads single-part payloads a page at a time, which saves two requests per letter at startup.
-    private func insertSmall(among letters: [DeadLetter]) async throws {
+    private func insertSinglePart(among letters: [DeadLetter]) async throws {
         var wanted: [String: DeadLetter] = [:]
         for letter in letters where letter.parts == 1 {
             wanted[store.keys.payload(letter.id, part: 0)] = letter
@@ -243,7 +244,8 @@ actor DeadLetters<Payload: Codable & Sendable> {
     }
 
     private func insert(_ letter: DeadLetter, payload: Payload?, storedMs: UInt64) {
-        index.insert(LetterIndex.Entry(letter, storedMs: storedMs, change: payload.flatMap(change)))
+        index.insert(
+            DeadLetterIndex.Entry(letter, storedMs: storedMs, change: payload.flatMap(change)))
         appliedErasures = []
     }
 
@@ -263,7 +265,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         try? JSONDecoder().decode(Payload.self, from: json)
     }
 
-    private static func abridge(_ text: String) -> String {
+    private static func truncate(_ text: String) -> String {
         String(text.unicodeScalars.prefix(textLengthMax))
     }
 }

@@ -17,7 +17,7 @@ struct MessageReplayer: Sendable {
         try await letters.serve { try await replay($0, entry: $1) }
     }
 
-    private func replay(_ message: Message, entry: LetterIndex.Entry) async throws -> String? {
+    private func replay(_ message: Message, entry: DeadLetterIndex.Entry) async throws -> String? {
         // This reason comes before any other, because no correction can make the letter useful.
         if entry.letter.superseded == true, let record = mapper.address(of: message),
             Self.overwrites(try await writer.mesh.mergeKind(of: record.namespace))
@@ -41,7 +41,7 @@ struct MessageReplayer: Sendable {
         mergeKind == "register" || mergeKind == "fields"
     }
 
-    private func overwrite(with write: MappedWrite, entry: LetterIndex.Entry) async throws
+    private func overwrite(with write: MappedWrite, entry: DeadLetterIndex.Entry) async throws
         -> String?
     {
         let record = mapper.address(of: write)

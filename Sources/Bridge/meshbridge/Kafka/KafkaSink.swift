@@ -55,7 +55,7 @@ actor KafkaSink: Sink {
         client = try KafkaClient(RD_KAFKA_PRODUCER, settings: settings, defaults: Self.defaults)
     }
 
-    func keepAlive() throws { try client.orClosed().poll(milliseconds: 0) }
+    func keepAlive() throws { try client.requireOpen().poll(milliseconds: 0) }
     func close() { client = nil }
 
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
@@ -95,7 +95,7 @@ actor KafkaSink: Sink {
 
     /// Names the partition, because a key maps to another one after partitions were added.
     private func produceTombstones(for keys: ErasedKeys, topic: String, partition: Int32) throws {
-        let client = try client.orClosed()
+        let client = try client.requireOpen()
         var round = ProduceRound()
         for (bytes, id) in keys.found where round.firstFailure == nil {
             let key = String(decoding: bytes, as: UTF8.self)
@@ -110,7 +110,7 @@ actor KafkaSink: Sink {
 
     /// Throws after any failure at the broker, because that is fatal to a gapless producer.
     private func produce(_ deliveries: ArraySlice<Delivery>, report: inout SendReport) throws {
-        let client = try client.orClosed()
+        let client = try client.requireOpen()
         var round = ProduceRound()
         defer {
             round.writeOutcomes(to: &report)

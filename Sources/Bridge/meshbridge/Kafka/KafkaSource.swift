@@ -48,7 +48,7 @@ actor KafkaSource: Source {
 
     /// Asks for no records, which counts as a poll for `max.poll.interval.ms`.
     func keepAlive() throws {
-        let client = try client.orClosed()
+        let client = try client.requireOpen()
         try client.poll(milliseconds: 0)
         let queue = rd_kafka_queue_get_consumer(client.handle)
         defer { rd_kafka_queue_destroy(queue) }
@@ -57,7 +57,7 @@ actor KafkaSource: Source {
     }
 
     func receive() throws -> Received {
-        let client = try client.orClosed()
+        let client = try client.requireOpen()
         var (received, count) = (Received(), 0)
         while !received.isFull, count < Received.countMax,
             let record = rd_kafka_consumer_poll(client.handle, count == 0 ? 1000 : 0)
@@ -88,7 +88,7 @@ actor KafkaSource: Source {
     }
 
     func acknowledge() throws {
-        let status = rd_kafka_commit(try client.orClosed().handle, nil, 0)
+        let status = rd_kafka_commit(try client.requireOpen().handle, nil, 0)
         // A rebalance took the partitions. Their next owner receives the messages again.
         let rebalances = [RD_KAFKA_RESP_ERR__NO_OFFSET, RD_KAFKA_RESP_ERR_REBALANCE_IN_PROGRESS]
         if !rebalances.contains(status) { try KafkaClient.check(status) }

@@ -31,7 +31,8 @@ actor MQTTClient {
     }
 
     /// Runs an operation during which a disconnection may mean that the session was taken over.
-    func watching<Value: Sendable>(_ operation: @Sendable () async throws -> Value) async throws
+    func trackingDrops<Value: Sendable>(_ operation: @Sendable () async throws -> Value)
+        async throws
         -> Value
     {
         do { return try await operation() } catch let error as MQTTDisconnection {

@@ -35,12 +35,14 @@ actor MQTTSink: Sink {
 
     func open() async throws {
         connection = try await client.connect(session: nil)
-        try requireSupport(connection.orClosed().limits)
+        try requireSupport(connection.requireOpen().limits)
     }
 
     func keepAlive() async throws {
-        let connection = try connection.orClosed()
-        _ = try await client.watching { try await connection.acknowledgedPackets(within: .zero) }
+        let connection = try connection.requireOpen()
+        _ = try await client.trackingDrops {
+            try await connection.acknowledgedPackets(within: .zero)
+        }
     }
 
     func close() { connection.take()?.close() }
@@ -52,7 +54,7 @@ actor MQTTSink: Sink {
     }
 
     func send(_ deliveries: [Delivery], report: inout SendReport) async throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         for run in deliveries.runsBetweenErasures(countMax: .max) {
             let first = run[run.startIndex]
             if settings.retains, first.event.type == .erasure {

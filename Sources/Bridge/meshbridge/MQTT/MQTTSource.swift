@@ -63,8 +63,8 @@ actor MQTTSource: Source {
     }
 
     func keepAlive() async throws {
-        let connection = try connection.orClosed()
-        try await client.watching { try await connection.requireConnected() }
+        let connection = try connection.requireOpen()
+        try await client.trackingDrops { try await connection.requireConnected() }
     }
 
     func close() {
@@ -74,9 +74,11 @@ actor MQTTSource: Source {
 
     func receive() async throws -> Received {
         var received = Received()
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         let timeout = TimeAmount.seconds(isSubscribed ? 1 : 10)
-        let packets = try await client.watching { try await connection.packets(within: timeout) }
+        let packets = try await client.trackingDrops {
+            try await connection.packets(within: timeout)
+        }
         guard isSubscribed || !packets.isEmpty else {
             throw BridgeError("MQTT: the broker did not confirm the subscription")
         }
@@ -101,7 +103,7 @@ actor MQTTSource: Source {
     }
 
     func acknowledge() throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         connection.send(unacknowledged.flatMap(connection.requests.acknowledge))
         unacknowledged = []
     }

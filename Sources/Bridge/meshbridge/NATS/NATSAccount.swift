@@ -16,21 +16,21 @@ struct NATSAccount: Decodable {
     private let tiers: [String: NATSAccount]?
 
     /// Throws if a stream is missing, and permissions or account limits would prevent creating it.
-    static func checkCreation(of streams: [(NATSStream, NATSStream.Blueprint)]) throws {
+    static func checkCreation(of streams: [(NATSStream, NATSStream.Spec)]) throws {
         var (count, bytes) = (0, Int64(0))
-        for (stream, blueprint) in streams {
+        for (stream, spec) in streams {
             try stream.probe("STREAM.INFO")
             guard try stream.state() == nil else { continue }
-            guard blueprint.subject != nil else { throw stream.missing }
+            guard spec.subject != nil else { throw stream.missing }
             try stream.probe("STREAM.CREATE")
             // The bridge can run without this permission, so a denial only skips the check.
             do { try stream.connection.probe("$JS.API.INFO") } catch is NATSConnection.Denial {
                 continue
             }
             let account: Self = try stream.connection.request("INFO", each: [[String: Int]()])[0]
-            let tier = account.tiers?["R\(blueprint.replicas)"] ?? account
+            let tier = account.tiers?["R\(spec.replicas)"] ?? account
             let needsLimit = tier.limits?.max_bytes_required == true
-            guard let size = blueprint.bytesMax ?? (needsLimit ? blueprint.fallbackBytesMax : 0)
+            guard let size = spec.bytesMax ?? (needsLimit ? spec.fallbackBytesMax : 0)
             else { throw stream.needsLimit }
             (count, bytes) = (count + 1, bytes + min(size, .max - bytes))
             let failure = "NATS: cannot create the stream \(stream.name): the account allows only"

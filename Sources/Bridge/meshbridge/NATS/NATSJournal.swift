@@ -12,7 +12,7 @@ struct NATSJournal {
     /// A lock holder that does not respond to a ping within this time loses the lock.
     private static let takeoverMs: Int64 = 3000
     /// How long the lock is trusted without checking it. This is well below `takeoverMs`.
-    private static let certainlyHeld = Duration.milliseconds(1500)
+    private static let leaseDuration = Duration.milliseconds(1500)
     private static let holderHeader = "meshbridge-holder"
     private static let takenOver = BridgeError("NATS: another bridge is running this sink")
 
@@ -27,7 +27,7 @@ struct NATSJournal {
     /// - Throws: `Standby` while the writer of the last entry is alive.
     init(_ stream: NATSStream, replicas: Int64) throws {
         self.stream = stream
-        let state = try stream.ensure(Self.blueprint(of: stream, replicas: replicas))
+        let state = try stream.ensure(Self.spec(of: stream, replicas: replicas))
         (first, last) = (max(1, state.first), state.last)
         if let other = try stream.entry(last)?.message.headers[Self.holderHeader],
             try stream.connection.ping(other, timeoutMs: Self.takeoverMs)
@@ -44,14 +44,14 @@ struct NATSJournal {
 
     static func subject(of stream: NATSStream) -> String { "_meshbridge.\(stream.name)" }
 
-    static func blueprint(of stream: NATSStream, replicas: Int64) -> NATSStream.Blueprint {
+    static func spec(of stream: NATSStream, replicas: Int64) -> NATSStream.Spec {
         .init(subject: subject(of: stream), replicas: replicas, fallbackBytesMax: 32 << 20)
     }
 
     /// Throws if another bridge has taken the lock, which it can only if this one was unresponsive.
     mutating func requireHeld() throws {
         let now = ContinuousClock.now
-        guard heldAt.duration(to: now) > Self.certainlyHeld else { return }
+        guard heldAt.duration(to: now) > Self.leaseDuration else { return }
         guard try stream.requireState().last == last else { throw Self.takenOver }
         heldAt = now
     }

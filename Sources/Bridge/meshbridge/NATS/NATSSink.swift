@@ -28,7 +28,7 @@ actor NATSSink: CheckpointingSink {
     private var journal: NATSJournal?
     private var sequence: UInt64 = 0
     /// The ids of the events already published beyond the saved feed position, oldest first.
-    private var ahead: [String] = []
+    private var publishedAhead: [String] = []
     private var isAheadSaved = false
     /// The ids that were confirmed since the last commit, and how many of them the journal has.
     private var uncommitted: (ids: [String], saved: Int) = ([], 0)
@@ -43,7 +43,7 @@ actor NATSSink: CheckpointingSink {
     var window: SendWindow { ordering.window }
 
     /// How to create the stream. The subject is nil if the template has no fixed first level.
-    private var blueprint: NATSStream.Blueprint {
+    private var spec: NATSStream.Spec {
         let prefix = subject.template.prefix
         let pattern =
             subject.template.constant ?? prefix.lastIndex(of: ".").map { prefix[...$0] + ">" }
@@ -60,7 +60,7 @@ actor NATSSink: CheckpointingSink {
         try events.probe("STREAM.INFO", "STREAM.MSG.GET")
         let replicas = try events.state()?.replicas ?? 1
         try NATSAccount.checkCreation(of: [
-            (events, blueprint), (journal, NATSJournal.blueprint(of: journal, replicas: replicas)),
+            (events, spec), (journal, NATSJournal.spec(of: journal, replicas: replicas)),
         ])
         try journal.probe("STREAM.MSG.GET", "STREAM.PURGE")
         try journal.connection.probe(NATSJournal.subject(of: journal))
@@ -70,7 +70,7 @@ actor NATSSink: CheckpointingSink {
         let stream = try connect()
         let journal = try NATSJournal(
             NATSJournal.stream(beside: stream, owner: owner),
-            replicas: stream.ensure(blueprint).replicas)
+            replicas: stream.ensure(spec).replicas)
         // Read the state again, because the previous lock holder may have published until now.
         let state = try stream.requireState()
         let (progress, covered, known) = try journal.load(for: state)
@@ -84,7 +84,7 @@ actor NATSSink: CheckpointingSink {
         }
         (self.stream, self.journal, self.progress) = (stream, journal, progress)
         (sequence, created, uncommitted) = (state.last, state.created, ([], 0))
-        ahead = (known + found).suffix(Self.aheadMax)
+        publishedAhead = (known + found).suffix(Self.aheadMax)
         ordering.update(state)
         try save(nil)
     }
@@ -93,7 +93,7 @@ actor NATSSink: CheckpointingSink {
     func close() { (journal, stream) = (nil, nil) }
 
     func keepAlive() throws {
-        try stream.orClosed().connection.requireConnected()
+        try stream.requireOpen().connection.requireConnected()
         // A work queue deletes consumed messages, so a waiting sink saves their ids in its journal.
         if uncommitted.ids.count > uncommitted.saved { try save(nil) }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
@@ -102,7 +102,7 @@ actor NATSSink: CheckpointingSink {
     }
 
     private func requireSameStream() throws {
-        let state = try stream.orClosed().requireState()
+        let state = try stream.requireOpen().requireState()
         guard state.created == created, state.last >= sequence else { throw replaced }
         ordering.update(state)
         checkedAt = .now
@@ -113,7 +113,7 @@ actor NATSSink: CheckpointingSink {
     }
 
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
-        let (stream, window) = (try stream.orClosed(), ordering.window)
+        let (stream, window) = (try stream.requireOpen(), ordering.window)
         if uncommitted.ids.isEmpty { try requireSameStream() }
         // If the stream got a size limit after this batch was chosen, send one event at a time.
         let countMax = ordering.window == window ? ordering.countMax : 1
@@ -152,13 +152,13 @@ actor NATSSink: CheckpointingSink {
         _ run: ArraySlice<Delivery>, to stream: NATSStream, report: inout SendReport
     ) throws {
         var unsent = run.indices.map { (index: $0, id: run[$0].id) }
-        if !ahead.isEmpty {
-            let stored = Set(ahead).intersection(unsent.map(\.id))
+        if !publishedAhead.isEmpty {
+            let stored = Set(publishedAhead).intersection(unsent.map(\.id))
             for (index, id) in unsent where stored.contains(id) {
                 report.outcomes[index] = .confirmed
             }
             unsent.removeAll { stored.contains($0.id) }
-            ahead.removeAll(where: stored.contains)
+            publishedAhead.removeAll(where: stored.contains)
             uncommitted.ids += stored
             isAheadSaved = isAheadSaved && stored.isEmpty
         }
@@ -196,8 +196,8 @@ actor NATSSink: CheckpointingSink {
 
     private func save(_ update: FeedProgressUpdate?) throws {
         let ids = uncommitted.ids
-        let omitsAhead = try isAheadSaved && ids.isEmpty && !journal.orClosed().needsSnapshot
-        let base = Checkpoint(sequence: sequence, ahead: omitsAhead ? nil : ahead + ids)
+        let omitsAhead = try isAheadSaved && ids.isEmpty && !journal.requireOpen().needsSnapshot
+        let base = Checkpoint(sequence: sequence, ahead: omitsAhead ? nil : publishedAhead + ids)
         try journal?.append(update, of: progress, base: base)
         (isAheadSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
     }

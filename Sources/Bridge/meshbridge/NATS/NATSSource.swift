@@ -31,7 +31,7 @@ actor NATSSource: Source {
         name = consumer
     }
 
-    private var blueprint: NATSStream.Blueprint {
+    private var spec: NATSStream.Spec {
         .init(subject: subject, bytesMax: settings.bytesMax)
     }
 
@@ -42,7 +42,7 @@ actor NATSSource: Source {
 
     func check() throws {
         let consumer = try connect()
-        try NATSAccount.checkCreation(of: [(consumer.stream, blueprint)])
+        try NATSAccount.checkCreation(of: [(consumer.stream, spec)])
         try consumer.probe("INFO")
         if try consumer.stream.state() == nil || consumer.state() == nil {
             try consumer.probe("DURABLE.CREATE")
@@ -75,7 +75,7 @@ actor NATSSource: Source {
     /// Creates the stream and the consumer if necessary, and reports messages lost in the meantime.
     private func resume(_ consumer: NATSConsumer) async throws -> NATSConsumer.State {
         let previous = try await record.load()
-        let stream = try consumer.stream.ensure(blueprint)
+        let stream = try consumer.stream.ensure(spec)
         let names = "\(settings.stream) \(name) "
         let session = names + String(stream.created)
         let isKnown = previous?.hasPrefix(names) == true
@@ -111,7 +111,7 @@ actor NATSSource: Source {
     /// Compares the stream with what the source has read. A pull request reveals neither dropped
     /// messages nor a deleted consumer.
     private func inspect() throws {
-        let consumer = try consumer.orClosed()
+        let consumer = try consumer.requireOpen()
         let stream = try consumer.stream.requireState()
         guard stream.created == streamCreated else {
             throw BridgeError("NATS: the stream \(settings.stream) was replaced")
@@ -122,7 +122,7 @@ actor NATSSource: Source {
     }
 
     func keepAlive() throws {
-        try consumer.orClosed().stream.connection.requireConnected()
+        try consumer.requireOpen().stream.connection.requireConnected()
         for message in unacknowledged {
             try NATSConnection.check(natsMsg_InProgress(message.handle, nil))
         }
@@ -156,7 +156,7 @@ actor NATSSource: Source {
         let status = natsSubscription_Fetch(&list, subscription, count, 1000, nil)
         defer { natsMsgList_Destroy(&list) }
         guard status != NATS_TIMEOUT else {
-            let connection = try consumer.orClosed().stream.connection
+            let connection = try consumer.requireOpen().stream.connection
             try connection.requirePermitted()
             return try connection.requireConnected()
         }
@@ -185,7 +185,7 @@ actor NATSSource: Source {
             defer { natsMsg_Destroy(message) }
             try NATSConnection.check(natsMsg_Ack(message, nil))
         }
-        let connection = try consumer.orClosed().stream.connection
+        let connection = try consumer.requireOpen().stream.connection
         try connection.check(
             natsConnection_FlushTimeout(connection.handle, NATSConnection.timeoutMs))
         try connection.requirePermitted()

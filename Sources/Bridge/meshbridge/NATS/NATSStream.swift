@@ -6,7 +6,7 @@ import MeshBridgeCore
 /// The management operations on one stream.
 struct NATSStream {
     /// How a missing stream is created.
-    struct Blueprint {
+    struct Spec {
         var subject: String?
         var replicas: Int64 = 1
         var bytesMax: Int64?
@@ -50,22 +50,22 @@ struct NATSStream {
     }
 
     /// Returns the state, after creating the stream on disk if it is missing.
-    func ensure(_ blueprint: Blueprint) throws -> StreamState {
+    func ensure(_ spec: Spec) throws -> StreamState {
         if let state = try state() { return state }
         guard
-            try create(blueprint, bytesMax: blueprint.bytesMax)
-                || create(blueprint, bytesMax: blueprint.fallbackBytesMax)
+            try create(spec, bytesMax: spec.bytesMax)
+                || create(spec, bytesMax: spec.fallbackBytesMax)
         else { throw needsLimit }
         return try requireState()
     }
 
     /// Returns false if the account requires a limit.
-    private func create(_ blueprint: Blueprint, bytesMax: Int64?) throws -> Bool {
-        guard let subject = blueprint.subject else { throw missing }
+    private func create(_ spec: Spec, bytesMax: Int64?) throws -> Bool {
+        guard let subject = spec.subject else { throw missing }
         return try Arena.with { arena in
             var config = jsStreamConfig()
             jsStreamConfig_Init(&config)
-            (config.Name, config.Replicas) = (arena.string(name), blueprint.replicas)
+            (config.Name, config.Replicas) = (arena.string(name), spec.replicas)
             if let bytesMax { (config.MaxBytes, config.Discard) = (bytesMax, js_DiscardNew) }
             var (subjects, code) = (arena.string(subject), jsErrCode(rawValue: 0))
             let status = withUnsafeMutablePointer(to: &subjects) { subjects in

@@ -16,19 +16,20 @@ struct PostgresBackfill {
     /// leave a NULL unreported. `reported` remembers that for the next call.
     func run(namespace: String, reported: inout Set<String>) throws {
         let table = schema.table(for: namespace)
-        let marks = try schema.settings.columns.map { column in
+        let columnIDs = try schema.settings.columns.map { column in
             try column.fingerprint + (schema.attribute(column.name, of: table)?.number ?? "")
         }
         let filled = try progress.filledColumns(of: namespace).split(separator: " ")
             .map(String.init)
-        if filled == marks { return }
-        let columns = zip(schema.settings.columns, marks).filter { !filled.contains($1) }.map(\.0)
+        if filled == columnIDs { return }
+        let columns = zip(schema.settings.columns, columnIDs).filter { !filled.contains($1) }.map(
+            \.0)
         if !columns.isEmpty, let gap = try fill(columns, of: namespace),
             reported.insert(namespace).inserted
         {
             throw gap
         }
-        try progress.setFilledColumns(of: namespace, to: marks.joined(separator: " "))
+        try progress.setFilledColumns(of: namespace, to: columnIDs.joined(separator: " "))
         try pipeline.commit(after: [])
         reported.remove(namespace)
     }
@@ -39,12 +40,12 @@ struct PostgresBackfill {
             SELECT scope, key, entry, value, encode(raw, 'hex'), content_type FROM \(table)
             WHERE namespace = $1::text
             """
-        var misfitCount = 0
+        var failureCount = 0
         var example: String?
         try pipeline.scan(query, text: [namespace], pageSize: 200) { rows in
             let cells = rows.map { TypedColumn.cells(of: columns, in: Self.json(of: $0)) }
             for case .failure(let error) in cells.joined() {
-                misfitCount += 1
+                failureCount += 1
                 example = example ?? error.description
             }
             let arrays = columns.indices.map { index in
@@ -54,7 +55,7 @@ struct PostgresBackfill {
                 Self.update(columns, of: table), PostgresRow.keyArrays(rows) + arrays)
         }
         return example.map {
-            DataGap("\(misfitCount) stored values stay NULL in new columns of \(table); \($0)")
+            DataGap("\(failureCount) stored values stay NULL in new columns of \(table); \($0)")
         }
     }
 

@@ -18,7 +18,7 @@ struct PostgresProgress {
     private var epoch = ""
 
     private var connection: PostgresConnection { schema.connection }
-    private var noteOwner: String { "#tables/\(owner)" }
+    private var metadataOwner: String { "#tables/\(owner)" }
 
     init(schema: PostgresSchema, owner: String) throws {
         (self.schema, self.owner, identity) = (schema, owner, schema.identity)
@@ -40,13 +40,13 @@ struct PostgresProgress {
             let table = schema.table(for: namespace)
             let current = try database + objectID(of: table)
             let (own, creation) = (
-                [noteOwner, namespace, "table"], [Self.creator, table, "table"]
+                [metadataOwner, namespace, "table"], [Self.creator, table, "table"]
             )
-            if createdTables.contains(table) { try setNote(creation, to: current) }
-            let known = try note(own)
+            if createdTables.contains(table) { try setMetadata(creation, to: current) }
+            let known = try metadata(own)
             if known == current { continue }
             // Without valid metadata of its own, a sink uses that of the table's creator.
-            if try known?.hasPrefix(database) == true || note(creation) == current {
+            if try known?.hasPrefix(database) == true || metadata(creation) == current {
                 try connection.query(
                     """
                     UPDATE \(schema.progressTable) SET value = ''
@@ -54,7 +54,7 @@ struct PostgresProgress {
                     """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry,
                     SinkProgress.destinationEntry)
             }
-            try setNote(own, to: current)
+            try setMetadata(own, to: current)
         }
     }
 
@@ -62,18 +62,18 @@ struct PostgresProgress {
     ///
     /// TRUNCATE and VACUUM FULL both change the filenode. The table is not refilled automatically,
     /// because that would repeat events for an application that truncates what it has processed.
-    func noteFiles() throws -> DataGap? {
+    func detectTruncation() throws -> DataGap? {
         var emptied: Set<String> = []
         for namespace in schema.namespaces {
-            let (table, key) = (schema.table(for: namespace), [noteOwner, namespace, "file"])
+            let (table, key) = (schema.table(for: namespace), [metadataOwner, namespace, "file"])
             let prefix = try objectID(of: table) + "/"
             let file = try connection.query("SELECT pg_relation_filenode($1::text)", text: table)
-            let (known, current) = (try note(key), prefix + file.joined().joined())
+            let (known, current) = (try metadata(key), prefix + file.joined().joined())
             if known == current { continue }
             if known?.hasPrefix(prefix) == true, try hasProgressWithoutRows(in: namespace) {
                 emptied.insert(table)
             }
-            try setNote(key, to: current)
+            try setMetadata(key, to: current)
         }
         if emptied.isEmpty { return nil }
         let names = emptied.sorted().joined(separator: " and ")
@@ -92,18 +92,18 @@ struct PostgresProgress {
 
     /// Identifies the typed columns that all rows of a namespace have.
     func filledColumns(of namespace: String) throws -> String {
-        try note([noteOwner, namespace, "columns"]) ?? ""
+        try metadata([metadataOwner, namespace, "columns"]) ?? ""
     }
 
     func setFilledColumns(of namespace: String, to columns: String) throws {
-        try setNote([noteOwner, namespace, "columns"], to: columns)
+        try setMetadata([metadataOwner, namespace, "columns"], to: columns)
     }
 
     private func objectID(of table: String) throws -> String {
         try connection.query("SELECT $1::text::regclass::oid", text: table).joined().joined()
     }
 
-    private func note(_ key: [String]) throws -> String? {
+    private func metadata(_ key: [String]) throws -> String? {
         try connection.query(
             """
             SELECT value FROM \(schema.progressTable)
@@ -112,7 +112,7 @@ struct PostgresProgress {
         ).first?.first
     }
 
-    private func setNote(_ key: [String], to value: String) throws {
+    private func setMetadata(_ key: [String], to value: String) throws {
         try connection.query(
             """
             INSERT INTO \(schema.progressTable) VALUES ($1::text, $2::text, $3::text, $4::text)

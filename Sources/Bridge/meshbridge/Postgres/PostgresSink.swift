@@ -23,7 +23,7 @@ actor PostgresSink: CheckpointingSink {
     private let owner: String
     private var unseenFields: UnseenFields
     private var current: Session?
-    private var namespacesWithReportedMisfits: Set<String> = []
+    private var reportedBackfillGaps: Set<String> = []
     private var isTruncationReported = false
 
     init(_ settings: PostgresSettings, namespaces: [String], owner: String) {
@@ -37,7 +37,7 @@ actor PostgresSink: CheckpointingSink {
     var warning: String? { unseenFields.warning }
 
     func check() async throws { try await connect().check() }
-    func keepAlive() throws { try current.orClosed().progress.requireSameTables() }
+    func keepAlive() throws { try current.requireOpen().progress.requireSameTables() }
     func close() { current = nil }
 
     private func connect() async throws -> PostgresSchema {
@@ -77,7 +77,7 @@ actor PostgresSink: CheckpointingSink {
         let progress = try PostgresProgress(schema: schema, owner: owner)
         try progress.reconcile(createdTables: created)
         // Commit the new filenodes only after the loss is reported, so that no crash can hide it.
-        if let gap = try progress.noteFiles(), !exchange(&isTruncationReported, with: true) {
+        if let gap = try progress.detectTruncation(), !exchange(&isTruncationReported, with: true) {
             throw gap
         }
         try connection.run("COMMIT")
@@ -86,7 +86,7 @@ actor PostgresSink: CheckpointingSink {
         let backfill = PostgresBackfill(schema: schema, progress: progress, pipeline: pipeline)
         var session = Session(pipeline: pipeline, progress: progress)
         for namespace in namespaces {
-            try backfill.run(namespace: namespace, reported: &namespacesWithReportedMisfits)
+            try backfill.run(namespace: namespace, reported: &reportedBackfillGaps)
             session.tables[namespace] = PostgresTable(
                 name: schema.table(for: namespace), columns: settings.columns,
                 pipeline: pipeline)
@@ -97,11 +97,11 @@ actor PostgresSink: CheckpointingSink {
         return session
     }
 
-    func loadProgress() throws -> FeedProgress { try (current?.progress.load()).orClosed() }
+    func loadProgress() throws -> FeedProgress { try (current?.progress.load()).requireOpen() }
 
     /// A full or read-only database throws, because a new connection may reach another primary.
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
-        let session = try current.orClosed()
+        let session = try current.requireOpen()
         var outcomes = report.outcomes
         let groups = Dictionary(grouping: deliveries.indices) { deliveries[$0].event.namespace }
         for (namespace, indices) in groups {
@@ -123,7 +123,7 @@ actor PostgresSink: CheckpointingSink {
     }
 
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) throws {
-        let session = try current.orClosed()
+        let session = try current.requireOpen()
         try session.progress.commit(update, in: session.pipeline)
     }
 

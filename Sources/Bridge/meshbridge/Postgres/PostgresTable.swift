@@ -51,8 +51,8 @@ final class PostgresTable {
                 values.append(row)
             } catch { refusals[row.index] = "\(error)" }
         }
-        try isolate(deletions[...], refusals: &refusals) { try delete($0.map(\.primaryKey)) }
-        try isolate(values[...], refusals: &refusals, attempt: store)
+        try bisect(deletions[...], refusals: &refusals) { try delete($0.map(\.primaryKey)) }
+        try bisect(values[...], refusals: &refusals, attempt: store)
     }
 
     private func cells(of row: PostgresRow) throws -> [String?] {
@@ -62,7 +62,7 @@ final class PostgresTable {
     }
 
     /// Attempts all rows at once. If values are refused, halves the rows to find the culprits.
-    private func isolate(
+    private func bisect(
         _ rows: ArraySlice<PostgresRow>, refusals: inout [Int: String],
         attempt: (ArraySlice<PostgresRow>) throws -> Refusal?
     ) throws {
@@ -70,8 +70,8 @@ final class PostgresTable {
         if rows.count == 1 {
             refusals[first.index] = refusal.description
         } else {
-            try isolate(rows.prefix(rows.count / 2), refusals: &refusals, attempt: attempt)
-            try isolate(rows.dropFirst(rows.count / 2), refusals: &refusals, attempt: attempt)
+            try bisect(rows.prefix(rows.count / 2), refusals: &refusals, attempt: attempt)
+            try bisect(rows.dropFirst(rows.count / 2), refusals: &refusals, attempt: attempt)
         }
     }
 
@@ -116,14 +116,15 @@ final class PostgresTable {
                 WHERE scope = $1::text AND entry = '' AND snapshot IS DISTINCT FROM $2::text
                 """, text: event.scope, snapshot)
         }
-        guard let author = event.author, let life = event.life, let last = event.sequence else {
+        guard let author = event.author, let generation = event.life, let last = event.sequence
+        else {
             return nil
         }
         return try attempt(
             """
             DELETE FROM \(name) WHERE scope = $1::text AND entry <> '' AND author = $2::text
             AND life = $3::text AND sequence > $4::text::numeric
-            """, text: event.scope, author, life, String(last))
+            """, text: event.scope, author, generation, String(last))
     }
 
     private func erase(_ event: FeedEvent) throws -> Refusal? {
@@ -143,7 +144,7 @@ final class PostgresTable {
         try pipeline.scan(query, text: parameters, pageSize: 2000) { rows in
             let covered = rows.filter {
                 matcher.covers(
-                    key: $0[1], writtenMs: UInt64($0[3]), author: $0[4], life: $0[5],
+                    key: $0[1], writtenMs: UInt64($0[3]), author: $0[4], generation: $0[5],
                     sequence: UInt64($0[6]))
             }
             if !covered.isEmpty { refusal = try delete(covered) ?? refusal }

@@ -43,7 +43,7 @@ actor PostgresSource: RowSource {
     private var unacknowledged: ReplicationCheckpoint.Position?
     /// If the stored checkpoint is one of these, no other bridge took over while the last batch was
     /// written. The list is emptied once that is verified.
-    private var unsettled: [ReplicationCheckpoint] = []
+    private var expectedCheckpoints: [ReplicationCheckpoint] = []
     private var lastStored = ContinuousClock.now
     private var lastInspected = ContinuousClock.now
     private var lastRead = ContinuousClock.now
@@ -58,13 +58,13 @@ actor PostgresSource: RowSource {
         names = ReplicationNames(settings, identity: identity, source: source.name)
     }
 
-    private var database: SourceDatabase { get throws { try current.orClosed() } }
+    private var database: SourceDatabase { get throws { try current.requireOpen() } }
 
     private var state: MirrorState {
         get throws {
             let keys = ConnectorKeys(bridge: identity.bridge, connector: source.name)
             return MirrorState(
-                mesh: try mesh.orClosed(), key: keys.progress + "postgres",
+                mesh: try mesh.requireOpen(), key: keys.progress + "postgres",
                 origin: identity.origin(of: source.name), ack: source.ack)
         }
     }
@@ -82,7 +82,7 @@ actor PostgresSource: RowSource {
     }
 
     func open() async throws {
-        try await settleBatch()
+        try await finishBatch()
         try await checkNamespace()
         current = try SourceDatabase(settings, names: names, mapping: source.mapping)
         try reportRetainedWAL()
@@ -94,7 +94,7 @@ actor PostgresSource: RowSource {
 
     func receive() async throws -> Received {
         let received = try await nextBatch()
-        (lastRead, unsettled) = (.now, received.messages.isEmpty ? [] : [checkpoint])
+        (lastRead, expectedCheckpoints) = (.now, received.messages.isEmpty ? [] : [checkpoint])
         return received
     }
 
@@ -122,7 +122,7 @@ actor PostgresSource: RowSource {
     }
 
     func acknowledge() async throws {
-        try await settleBatch(storing: unacknowledged.take())
+        try await finishBatch(storing: unacknowledged.take())
         if case .stream(let stream) = phase { try stream.confirm(checkpoint.position) }
     }
 
@@ -141,8 +141,8 @@ actor PostgresSource: RowSource {
     }
 
     private func receive(from snapshot: TableSnapshot) async throws -> Received {
-        if let objection = snapshot.objection(to: source.mapping) {
-            monitor?.setWarning("no_match", objection)
+        if let warning = snapshot.massDeletionWarning(for: source.mapping) {
+            monitor?.setWarning("no_match", warning)
             phase = .withheld(until: .now + Self.withheldInterval)
             return Received(waiting: 1)
         }
@@ -189,24 +189,24 @@ actor PostgresSource: RowSource {
     private func store(_ position: ReplicationCheckpoint.Position) async throws {
         let next = ReplicationCheckpoint(
             namespaces: [source.mapping.namespacePattern], position: position)
-        if !unsettled.isEmpty { unsettled.append(next) }
+        if !expectedCheckpoints.isEmpty { expectedCheckpoints.append(next) }
         etag = try await state.replace(checkpoint, etag: etag, with: next)
         (checkpoint, lastStored) = (next, .now)
     }
 
     /// Causes a snapshot if a standby took over before the last batch was written.
-    private func settleBatch(storing position: ReplicationCheckpoint.Position? = nil) async throws {
+    private func finishBatch(storing position: ReplicationCheckpoint.Position? = nil) async throws {
         do {
             if let position {
                 try await store(position)
-            } else if !unsettled.isEmpty {
-                try await state.require(oneOf: unsettled)
+            } else if !expectedCheckpoints.isEmpty {
+                try await state.require(oneOf: expectedCheckpoints)
             }
         } catch let conflict as MirrorState.Conflict {
-            unsettled = []
+            expectedCheckpoints = []
             throw conflict
         }
-        unsettled = []
+        expectedCheckpoints = []
     }
 
     /// Looks for the changes that the stream does not announce.

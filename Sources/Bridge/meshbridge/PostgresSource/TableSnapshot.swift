@@ -40,7 +40,7 @@ final class TableSnapshot {
     var isReading: Bool { connection != nil }
 
     /// Returns a warning if the mapping excluded every row, so that all records would be deleted.
-    func objection(to mapping: Mapping) -> String? {
+    func massDeletionWarning(for mapping: Mapping) -> String? {
         guard !isReading, inventory.hadRecords else { return nil }
         return matches.warning(for: mapping).map { "the old records are kept, because \($0)" }
     }

@@ -43,13 +43,13 @@ actor RabbitMQSink: Sink {
     }
 
     func keepAlive() throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         while try readResponse(on: connection, seconds: 0) {}
         try topology.bindIfDue(on: connection)
     }
 
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         let returnedBefore = returnedOnce
         let closed = try connection.refusal {
             defer { collectOutcomes(of: deliveries, into: &report) }

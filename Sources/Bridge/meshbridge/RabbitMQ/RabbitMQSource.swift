@@ -32,13 +32,13 @@ actor RabbitMQSource: RelockingSource {
     func close() { (connection, depth, isConsuming, prefetched) = (nil, nil, false, []) }
 
     func keepAlive() throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         while let delivery = try next(on: connection, seconds: 0) { prefetched.append(delivery) }
         try topology.bindIfDue(on: connection)
     }
 
     func receive() throws -> Received {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         // If `open` did this, a paused source would use up the queue's delivery limit.
         if !isConsuming { try connection.consume(queue, prefetch: UInt16(Received.countMax)) }
         isConsuming = true
@@ -97,7 +97,7 @@ actor RabbitMQSource: RelockingSource {
     }
 
     func acknowledge() throws {
-        let connection = try connection.orClosed()
+        let connection = try connection.requireOpen()
         try RabbitMQConnection.check(
             amqp_basic_ack(connection.handle, connection.channel, lastTag, 1))
     }

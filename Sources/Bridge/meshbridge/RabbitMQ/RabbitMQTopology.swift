@@ -45,8 +45,8 @@ struct RabbitMQTopology {
     /// Elects one bridge by declaring an exclusive queue. An exclusive consumer would not work:
     /// quorum queues ignore the flag, and other queues could no longer be shared on purpose.
     private mutating func lock(on connection: RabbitMQConnection) throws {
-        let place = Fingerprint.of([settings.exchange, settings.queue ?? ""]).prefix(8)
-        let name = "\(client)-lock-\(place)"
+        let targetHash = Fingerprint.of([settings.exchange, settings.queue ?? ""]).prefix(8)
+        let name = "\(client)-lock-\(targetHash)"
         let refusal = try connection.refusal {
             try connection.declareQueue(
                 name, isExclusive: true, arguments: ["x-queue-type": .text("classic")])

@@ -24,7 +24,7 @@ actor Bridge {
     private var settings: BridgeSettings
     private var tasks: [String: Task<Void, any Error>] = [:]
     private var controls: [String: Data] = [:]
-    private var lastAnswer: ConnectorRequest.Answer?
+    private var lastResponse: ConnectorRequest.Answer?
     private var reloadCount: Int = 0
     private var reviewedReloadCount: Int?
 
@@ -62,12 +62,12 @@ actor Bridge {
                 Log.warning(settings.name, "the old settings remain in use: \(describe(error))")
             }
             if let request = next.request {
-                lastAnswer = ConnectorRequest.Answer(id: request.id, refusal: failure)
+                lastResponse = ConnectorRequest.Answer(id: request.id, refusal: failure)
             }
-            let answers = lastAnswer.map { [$0] }
+            let responses = lastResponse.map { [$0] }
             for monitor in monitors.all {
                 monitor.update {
-                    ($0.reported.reloadError, $0.reported.answers) = (failure, answers)
+                    ($0.reported.reloadError, $0.reported.answers) = (failure, responses)
                 }
             }
         }
@@ -104,8 +104,8 @@ actor Bridge {
         monitors.all = all
     }
 
-    private func stopConnectors(except kept: Set<String>) async {
-        let ending = tasks.filter { !kept.contains($0.key) }
+    private func stopConnectors(except unchanged: Set<String>) async {
+        let ending = tasks.filter { !unchanged.contains($0.key) }
         for task in ending.values { task.cancel() }
         for (name, task) in ending {
             _ = await task.result

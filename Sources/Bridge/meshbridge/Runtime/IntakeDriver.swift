@@ -7,11 +7,11 @@ import MeshBridgeCore
 /// as dead letters. It retries failed writes without reconnecting to the broker.
 struct IntakeDriver {
     private static let pollInterval = Duration.milliseconds(100)
-    private static let roomInterval = Duration.seconds(1)
+    private static let fullRetryInterval = Duration.seconds(1)
     /// Sleeping this long gives a dead letter a later timestamp than the preceding write.
     private static let clockTick = Duration.milliseconds(1)
 
-    private var intake: Intake
+    private var intake: IntakeQueue
     private var matches: MatchTally = MatchTally()
     private let mapper: MessageMapper
     private let writer: MessageWriter
@@ -22,7 +22,7 @@ struct IntakeDriver {
         plan: RequestPlan, mapper: MessageMapper, writer: MessageWriter,
         letters: DeadLetters<Message>, monitor: Monitor
     ) {
-        intake = Intake(plan: plan)
+        intake = IntakeQueue(plan: plan)
         (self.mapper, self.writer, self.letters, self.monitor) = (mapper, writer, letters, monitor)
     }
 
@@ -33,7 +33,7 @@ struct IntakeDriver {
             try await monitor.retrying { try await monitor.reportGap(gap) }
         }
         if !received.supersededTopics.isEmpty {
-            try await persist(connection) {
+            try await retrying(connection) {
                 try await letters.supersede(subjects: received.supersededTopics)
             }
         }
@@ -43,15 +43,15 @@ struct IntakeDriver {
                 received.messages, mapping: mapper.mapping, ownSource: mapper.identity.eventSource)
             monitor.setWarning("no_match", matches.warning(for: mapper.mapping))
         }
-        intake.hold(received.messages, mapping: mapper.write)
+        intake.load(received.messages, mapping: mapper.write)
         defer { monitor.setBlocking(nil, subject: nil) }
         let batchID = UUID().uuidString
         var backoff = Backoff()
         while let step = intake.next() {
             try await waitForOperator(connection)
             switch step {
-            case .write(let lanes):
-                guard let error = try await write(lanes, batchID: batchID, connection: connection)
+            case .write(let queues):
+                guard let error = try await write(queues, batchID: batchID, connection: connection)
                 else { continue }
                 try await backOff(&backoff, after: error, connection: connection)
             case .storeLetter(let message, let reason):
@@ -78,16 +78,18 @@ struct IntakeDriver {
 
     /// Sends the queues concurrently, and returns the first error, if any.
     private mutating func write(
-        _ lanes: [[RequestPlan.Request]], batchID: String, connection: SourceConnection
+        _ queues: [[RequestPlan.Request]], batchID: String, connection: SourceConnection
     ) async throws -> (any Error)? {
         let reports = await withTaskGroup(of: MessageWriter.Report.self) { [writer] group in
-            for lane in lanes { group.addTask { await writer.write(lane: lane, batchID: batchID) } }
+            for queue in queues {
+                group.addTask { await writer.write(queue: queue, batchID: batchID) }
+            }
             var reports: [MessageWriter.Report] = []
             for await report in group { reports.append(report) }
             return reports
         }
         let records = reports.flatMap(\.written).map { mapper.address(of: $0) }
-        try await persist(connection) { try await letters.supersede(records) }
+        try await retrying(connection) { try await letters.supersede(records) }
         for (position, outcome) in reports.flatMap(\.outcomes) {
             intake.record(outcome, at: position)
         }
@@ -102,13 +104,13 @@ struct IntakeDriver {
         monitor.setBlocking(nil, subject: nil)
         defer { monitor.endPause() }
         try await Task.sleep(for: Self.clockTick)
-        try await persist(connection) {
+        try await retrying(connection) {
             while true {
                 do {
                     return try await letters.add(
                         message, id: id, subject: message.topic, reason: reason)
                 } catch let full as DeadLettersFull { monitor.pause(full.description) }
-                try await Task.sleep(for: Self.roomInterval)
+                try await Task.sleep(for: Self.fullRetryInterval)
                 try await waitForOperator(connection)
                 try await serveRequests()
             }
@@ -117,7 +119,7 @@ struct IntakeDriver {
     }
 
     private func pause(_ reason: String, for delay: Duration?, connection: SourceConnection)
-        async throws -> Intake.Wake
+        async throws -> IntakeQueue.WakeReason
     {
         reportBlocking()
         monitor.pause(reason)
@@ -126,7 +128,7 @@ struct IntakeDriver {
         let start = ContinuousClock.now
         while true {
             try await Task.sleep(for: Self.pollInterval)
-            try await connection.checkFence()
+            try await connection.requireLock()
             if monitor.takeSkip() { return .skipped }
             if !monitor.isPaused { return .resumed }
             if let delay, .now > start + delay, !monitor.isPausedByOperator { return .timedOut }
@@ -137,33 +139,33 @@ struct IntakeDriver {
     private mutating func backOff(
         _ backoff: inout Backoff, after error: any Error, connection: SourceConnection
     ) async throws {
-        try await connection.checkFence()
+        try await connection.requireLock()
         reportBlocking()
         monitor.markFailed(error)
         let end = ContinuousClock.now + backoff.next(jitter: .random(in: 0...1))
         while monitor.isPausedByOperator || .now < end {
             try await Task.sleep(for: Self.pollInterval)
-            try await connection.checkFence()
+            try await connection.requireLock()
             if monitor.takeSkip() { return intake.proceed(after: .skipped) }
         }
     }
 
     private func waitForOperator(_ connection: SourceConnection) async throws {
-        try await connection.checkFence()
+        try await connection.requireLock()
         while monitor.isPausedByOperator {
             try await serveRequests()
             try await Task.sleep(for: Self.pollInterval)
-            try await connection.checkFence()
+            try await connection.requireLock()
         }
     }
 
-    private func persist(_ connection: SourceConnection, _ work: () async throws -> Void)
+    private func retrying(_ connection: SourceConnection, _ work: () async throws -> Void)
         async throws
     {
         var backoff = Backoff()
         while true {
             do { return try await work() } catch {
-                try await connection.checkFence()
+                try await connection.requireLock()
                 monitor.markFailed(error)
             }
             try await Task.sleep(for: backoff.next(jitter: .random(in: 0...1)))

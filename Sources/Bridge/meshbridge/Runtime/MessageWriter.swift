@@ -7,7 +7,7 @@ import MeshClient
 struct MessageWriter: Sendable {
     /// The results of sending one queue of requests.
     struct Report: Sendable {
-        var outcomes: [(position: Int, outcome: Intake.Outcome)] = []
+        var outcomes: [(position: Int, outcome: IntakeQueue.Outcome)] = []
         var written: [MappedWrite] = []
         var failure: (any Error)?
     }
@@ -26,8 +26,8 @@ struct MessageWriter: Sendable {
     /// Sends requests in order, up to the first write that is refused or fails.
     ///
     /// - Parameter batchID: the prefix of idempotency keys, which must be the same for retries.
-    func write(lane: [RequestPlan.Request], batchID: String) async -> Report {
-        var (report, stack) = (Report(), lane.reversed().map { $0[...] })
+    func write(queue: [RequestPlan.Request], batchID: String) async -> Report {
+        var (report, stack) = (Report(), queue.reversed().map { $0[...] })
         do {
             while let request = stack.popLast(), let first = request.first {
                 let writes = request.map(\.write)
@@ -56,7 +56,7 @@ struct MessageWriter: Sendable {
         }
         let single = writes.count == 1 ? first : nil
         let key = single?.idempotencyKey(isLog: merge == "log", source: source) ?? fallbackKey
-        return try await mesh.site.askOwner { client in
+        return try await mesh.site.withShardFailover { client in
             do {
                 try await send(writes, key: key, to: client).requireDurable()
                 return nil
@@ -70,7 +70,7 @@ struct MessageWriter: Sendable {
 
     /// Returns the record's new ETag. A refusal is thrown.
     func write(_ write: MappedWrite, as attempt: ReplayHistory.Attempt) async throws -> String? {
-        let result = try await mesh.site.askOwner {
+        let result = try await mesh.site.withShardFailover {
             try await send(
                 [write], key: attempt.requestKey, ifMatch: attempt.expected,
                 ifAbsent: attempt.expected == nil, to: $0)
@@ -88,7 +88,7 @@ struct MessageWriter: Sendable {
         (options.ack, options.wait, options.idempotencyKey) = (ack, MeshSession.ackWait, key)
         var batch = BatchRequest(namespace: writes.first?.namespace, writes: [])
         for write in writes {
-            var one: BatchWrite
+            var operation: BatchWrite
             switch write.effect {
             case .patch(let body):
                 precondition(writes.count == 1, "a patch shares no request")
@@ -96,12 +96,12 @@ struct MessageWriter: Sendable {
                 return try await client.patch(
                     write.namespace, write.key, patch: body, options: options)
             // The batch API keeps the publisher's untrusted content type out of the HTTP headers.
-            case .put(let body, let type): one = .put(write.key, body, type: type)
-            case .increment(let by): one = BatchWrite(op: "increment", key: write.key, by: by)
-            case .delete: one = .delete(write.key)
+            case .put(let body, let type): operation = .put(write.key, body, type: type)
+            case .increment(let by): operation = BatchWrite(op: "increment", key: write.key, by: by)
+            case .delete: operation = .delete(write.key)
             }
-            (one.ifMatch, one.ifAbsent) = (ifMatch, ifAbsent ? true : nil)
-            batch.writes.append(one)
+            (operation.ifMatch, operation.ifAbsent) = (ifMatch, ifAbsent ? true : nil)
+            batch.writes.append(operation)
         }
         return try await client.batch(batch, options: options)
     }

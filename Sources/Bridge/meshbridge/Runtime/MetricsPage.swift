@@ -25,8 +25,8 @@ struct MetricsPage: RequestHandler {
     let monitors: MonitorList
 
     func serve(_ host: String, port: Int) async throws {
-        let connections = Connections(
-            known: Allowance(total: Self.connectionsMax) {}, strangers: Self.connectionsMax
+        let connections = ConnectionLimiter(
+            quota: Quota(total: Self.connectionsMax) {}, anonymousLimit: Self.connectionsMax
         ) {}
         let server = HTTPServer(
             name: "meshbridge", handler: self, executor: globalConcurrentExecutor,

@@ -53,12 +53,12 @@ final class Monitor: Sendable {
     }
 
     /// Reading true confirms the pause to the operator, so the caller must deliver nothing more.
-    var isPaused: Bool { update { $0.noticeOperatorPause() || $0.ownPause != nil } }
-    var isPausedByOperator: Bool { update { $0.noticeOperatorPause() } }
+    var isPaused: Bool { update { $0.confirmOperatorPause() || $0.selfPauseReason != nil } }
+    var isPausedByOperator: Bool { update { $0.confirmOperatorPause() } }
 
     /// Lasts until `endPause`, or until an operator resumes, skips or reloads.
-    func pause(_ reason: String) { update { $0.ownPause = reason.abridged } }
-    func endPause() { update { $0.ownPause = nil } }
+    func pause(_ reason: String) { update { $0.selfPauseReason = reason.truncated } }
+    func endPause() { update { $0.selfPauseReason = nil } }
     func takeSkip() -> Bool { update { $0.takeSkip() } }
 
     /// Makes the reporter read the control records at its next tick.
@@ -92,7 +92,7 @@ final class Monitor: Sendable {
     }
 
     /// Reports back-pressure, or a retry on an open connection.
-    func markWaiting(_ reason: String) { enter(.retrying, as: .active, error: reason.abridged) }
+    func markWaiting(_ reason: String) { enter(.retrying, as: .active, error: reason.truncated) }
 
     /// Counts a failed attempt that the runner repeats on its open connection.
     func markFailed(_ error: any Error) {
@@ -122,7 +122,7 @@ final class Monitor: Sendable {
 
     /// Names the event that blocks the connector, which an operator can then skip.
     func setBlocking(_ id: String?, subject: String?) {
-        let blocking = id.map { ConnectorStatus.Blocking(id: $0, subject: subject?.abridged) }
+        let blocking = id.map { ConnectorStatus.Blocking(id: $0, subject: subject?.truncated) }
         update { $0.reported.blocking = blocking }
     }
 
@@ -131,7 +131,7 @@ final class Monitor: Sendable {
         let isNew = update { condition in
             var warnings = condition.reported.warnings ?? [:]
             let isNew = warnings[topic] == nil
-            warnings[topic] = message?.abridged
+            warnings[topic] = message?.truncated
             condition.reported.warnings = warnings.isEmpty ? nil : warnings
             return isNew
         }
@@ -142,7 +142,7 @@ final class Monitor: Sendable {
     func reportGap(_ message: String) async throws {
         Log.warning(name, "gap: \(message)")
         let gap = ConnectorGap(
-            id: UUID().uuidString, message: message.abridged, nowMs: WallClock.milliseconds,
+            id: UUID().uuidString, message: message.truncated, nowMs: WallClock.milliseconds,
             after: reading.status.gap)
         try await mesh.write([.put(keys.gap, json: gap)])
         update { $0.storedGap = gap }
@@ -190,7 +190,7 @@ final class Monitor: Sendable {
 
 extension String {
     /// Keeps a status record small, whatever a target responds.
-    fileprivate var abridged: String {
+    fileprivate var truncated: String {
         unicodeScalars.count > 700 ? String(unicodeScalars.prefix(700)) + "…" : self
     }
 }

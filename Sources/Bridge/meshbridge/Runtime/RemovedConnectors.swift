@@ -15,13 +15,13 @@ struct RemovedConnectors: Sendable {
     func review(retiring: Bool) async throws {
         for status in try await mesh.statuses(under: ConnectorKeys.statusPrefix)
         where settings.hasRemoved(status, instance: instance, nowMs: WallClock.milliseconds) {
-            if status.secondary != true { try await reportRemains(of: status) }
+            if status.secondary != true { try await reportLeftovers(of: status) }
             if retiring, status.deadLetters == 0, status.gap == nil { try await retire(status) }
         }
     }
 
-    private func reportRemains(of status: ConnectorStatus) async throws {
-        if let holder = status.asRemovedSink { try await mesh.keepAsHolder(holder) }
+    private func reportLeftovers(of status: ConnectorStatus) async throws {
+        if let orphan = status.asRemovedSink { try await mesh.reportOrphanedTarget(orphan) }
         guard status.direction == .source, status.type == "postgres" else { return }
         let identity: BridgeIdentity = try await mesh.identify()
         let slot: String = ReplicationNames.slot(of: status.connector, identity: identity)
@@ -43,7 +43,7 @@ struct RemovedConnectors: Sendable {
 
 extension MeshSession {
     /// Stores and logs the status of a target that still holds data but no longer has a sink.
-    func keepAsHolder(_ status: ConnectorStatus) async throws {
+    func reportOrphanedTarget(_ status: ConnectorStatus) async throws {
         let site: String = try await identify().site
         let command = "meshctl delete \(namespace) \(status.keys.status) --site \(site)"
         let message = "\(status.error ?? "stopped"); remove the data there, then run: \(command)"

@@ -10,20 +10,20 @@ struct SessionRecord: Sendable {
     let mesh: MeshSession?
     let monitor: Monitor?
 
-    private var key: String { get throws { try monitor.orClosed().keys.session } }
+    private var key: String { get throws { try monitor.requireOpen().keys.session } }
 
     func load() async throws -> String? {
-        try await mesh.orClosed().value(key).map { String(decoding: $0.body, as: UTF8.self) }
+        try await mesh.requireOpen().value(key).map { String(decoding: $0.body, as: UTF8.self) }
     }
 
     func save(_ session: String) async throws {
-        try await mesh.orClosed().write([.put(key, session.utf8, type: "text/plain")])
+        try await mesh.requireOpen().write([.put(key, session.utf8, type: "text/plain")])
     }
 
     /// Reports lost messages at once. A paused source never calls `receive`, and after a restart
     /// the new session would look intact.
     func reportLoss(_ gap: String?) async throws {
-        if let gap { try await monitor.orClosed().reportGap(gap) }
+        if let gap { try await monitor.requireOpen().reportGap(gap) }
     }
 }
 

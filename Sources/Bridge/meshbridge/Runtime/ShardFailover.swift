@@ -8,7 +8,7 @@ extension SiteClient {
     ///
     /// Plain failover throws the last server's error, which is often just a refused connection to
     /// the failed shard. This prefers a live server's error, which names the shard and the site.
-    nonisolated func askOwner<Value: Sendable>(
+    nonisolated func withShardFailover<Value: Sendable>(
         _ work: @Sendable (NodeClient) async throws -> Value
     ) async throws -> Value {
         let outage: Mutex<Problem?> = Mutex(nil)

@@ -43,7 +43,7 @@ final class SourceConnection: Sendable {
 
     /// Waits while the source's lock is in doubt, and throws if it is lost: a standby may already
     /// be writing newer values.
-    func checkFence() async throws {
+    func requireLock() async throws {
         try Task.checkCancellation()
         while hasLock {
             let current = state.withLock { $0 }

@@ -23,7 +23,7 @@ struct SourceRunner: Sendable {
         (self.source, self.settings, self.mapper) = (source, settings, mapper)
         (self.mesh, self.monitor) = (mesh, monitor)
         letters = DeadLetters(mesh: mesh, monitor: monitor, ack: settings.ack) { message in
-            mapper.address(of: message).map { LetterChange(to: $0) }
+            mapper.address(of: message).map { DeadLetterChange(to: $0) }
         }
     }
 
@@ -33,7 +33,7 @@ struct SourceRunner: Sendable {
             ack: settings.ack)
         var driver = IntakeDriver(
             plan: RequestPlan(
-                concurrency: settings.concurrency, sharesRequests: mapper.rows != nil),
+                concurrency: settings.concurrency, batchesWrites: mapper.rows != nil),
             mapper: mapper, writer: writer, letters: letters, monitor: monitor)
         try await monitor.retrying {
             try await requireWriteAccess()
@@ -89,7 +89,7 @@ struct SourceRunner: Sendable {
             // No record has this ETag, so the write fails after its permission was checked.
             let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
             let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
-            _ = try await mesh.site.askOwner { try await $0.batch(batch) }
+            _ = try await mesh.site.withShardFailover { try await $0.batch(batch) }
         } catch let problem as Problem
             where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
         {

@@ -55,7 +55,7 @@ actor StatusReporter {
         do {
             if let status = claim.lastReport(monitor.reading.status) {
                 try await write(.put(monitor.keys.status, json: status))
-            } else if claim.place == .secondary {
+            } else if claim.slot == .secondary {
                 try await write(.delete(monitor.keys.secondaryStatus))
             }
         } catch { Log.warning(monitor.name, "cannot store the last status: \(describe(error))") }
@@ -74,7 +74,7 @@ actor StatusReporter {
         if claim.shouldDeleteSecondary { try await write(.delete(keys.secondaryStatus)) }
         guard let status = claim.report(reading.status) else { return }
         try await write(
-            .put(claim.place == .primary ? keys.status : keys.secondaryStatus, json: status))
+            .put(claim.slot == .primary ? keys.status : keys.secondaryStatus, json: status))
         claim.didWrite(status)
     }
 

@@ -20,7 +20,7 @@ struct DestinationStore: Sendable {
         let sink: ConnectorStatus = monitor.reading.status
         let key = "destination/\(sink.name)"
         let earlier: SinkDestination? = try await load(key)
-        if let earlier, !earlier.isSamePlace(as: destination) {
+        if let earlier, !earlier.isSameTarget(as: destination) {
             try await leave(earlier, sink: sink)
         }
         if earlier != destination { try await mesh.write([.put(key, json: destination)]) }
@@ -43,7 +43,7 @@ struct DestinationStore: Sendable {
         if let former = earlier.formerStatus(of: sink) {
             try await copyRecords(from: sink.refusalPrefix, to: former.refusalPrefix)
             try await copyRecords(from: sink.receiptPrefix, to: former.receiptPrefix)
-            try await mesh.keepAsHolder(former)
+            try await mesh.reportOrphanedTarget(former)
         }
         try await deleteRecords(under: sink.receiptPrefix)
     }

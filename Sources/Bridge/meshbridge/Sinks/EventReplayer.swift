@@ -9,15 +9,15 @@ actor EventReplayer {
     private struct Postponed: Error {}
 
     private let connection: SinkConnection
-    private let letters: SinkLetters
+    private let letters: SinkDeadLetters
     private let progress: ProgressStore
     private let mesh: MeshSession
     private let monitor: Monitor
-    private var pace = SendPace()
+    private var pacer = SendPacer()
     private var notBefore = ContinuousClock.now
 
     init(
-        _ connection: SinkConnection, letters: SinkLetters, progress: ProgressStore,
+        _ connection: SinkConnection, letters: SinkDeadLetters, progress: ProgressStore,
         mesh: MeshSession, monitor: Monitor
     ) {
         self.connection = connection
@@ -74,7 +74,7 @@ actor EventReplayer {
         try await progress.commit()
         switch report.outcomes.first ?? nil {
         case .confirmed:
-            pace.speedUp(after: 1)
+            pacer.speedUp(after: 1)
             return nil
         case .refused(let reason), .halted(let reason): return reason
         case .deferred(let reason, let delay): throw postpone(reason, retryAfter: delay ?? .zero)
@@ -83,7 +83,7 @@ actor EventReplayer {
     }
 
     private func postpone(_ reason: String, retryAfter: Duration) -> Postponed {
-        notBefore = .now + pace.slowDown(confirmed: 0, retryAfter: retryAfter, jitter: 1)
+        notBefore = .now + pacer.slowDown(confirmed: 0, retryAfter: retryAfter, jitter: 1)
         monitor.setWarning("replay", "a replay is waiting: \(reason)")
         return Postponed()
     }

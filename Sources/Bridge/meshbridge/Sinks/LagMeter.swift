@@ -10,7 +10,7 @@ final class LagMeter: Sendable {
     private static let interval: Duration = .seconds(5)
     private static let intervalMax: Duration = .seconds(30)
     /// The pause after a slow measurement is this multiple of its duration.
-    private static let restFactor: Int = 10
+    private static let pauseFactor: Int = 10
     /// A more recent event may simply be in transit, and does not count as delayed.
     private static let delayMin: Duration = .seconds(1)
     private static let delayReason: String =
@@ -45,15 +45,15 @@ final class LagMeter: Sendable {
 
     func run() async {
         var isFailing: Bool = false
-        var rest: Duration = Self.interval
-        while (try? await Task.sleep(for: rest)) != nil {
+        var pause: Duration = Self.interval
+        while (try? await Task.sleep(for: pause)) != nil {
             guard let current = await progress.current else { continue }
             let began: ContinuousClock.Instant = .now
             do {
                 try await measure(from: current)
                 isFailing = false
-                rest = began.duration(to: .now) * Self.restFactor
-                rest = min(max(rest, Self.interval), Self.intervalMax)
+                pause = began.duration(to: .now) * Self.pauseFactor
+                pause = min(max(pause, Self.interval), Self.intervalMax)
             } catch {
                 guard !Task.isCancelled, !exchange(&isFailing, with: true) else { continue }
                 Log.warning(monitor.name, "cannot measure the lag: \(describe(error))")

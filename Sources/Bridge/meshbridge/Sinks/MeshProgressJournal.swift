@@ -4,7 +4,7 @@ import MeshBridgeCore
 import MeshClient
 
 /// Stores a sink's change feed position in the mesh, for targets that cannot store it themselves.
-actor MeshLedger {
+actor MeshProgressJournal {
     private let mesh: MeshSession
     private let prefix: String
     private var journal = RecordJournal()

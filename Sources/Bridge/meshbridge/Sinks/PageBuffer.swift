@@ -45,7 +45,7 @@ final class PageBuffer: Sendable {
         state.withLock { $0.pages.add(page) }
         filled.continuation.yield()
         var signals = taken.stream.makeAsyncIterator()
-        while !state.withLock({ $0.pages.hasRoom(busy: $0.takenAt.duration(to: .now)) }) {
+        while !state.withLock({ $0.pages.hasCapacity(busy: $0.takenAt.duration(to: .now)) }) {
             guard await signals.next() != nil else { throw CancellationError() }
         }
     }

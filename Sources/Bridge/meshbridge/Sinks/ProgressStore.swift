@@ -15,7 +15,7 @@ actor ProgressStore {
     private let connection: SinkConnection
     private let mesh: MeshSession
     private let monitor: Monitor
-    private let ledger: MeshLedger
+    private let journal: MeshProgressJournal
     private(set) var current: SinkProgress?
     /// The position found in the mesh at startup, or after this process was last a standby.
     private var recorded: FeedProgress?
@@ -33,14 +33,14 @@ actor ProgressStore {
         self.connection = connection
         self.monitor = monitor
         self.mesh = mesh
-        ledger = MeshLedger(mesh: mesh, keys: monitor.keys)
+        journal = MeshProgressJournal(mesh: mesh, keys: monitor.keys)
     }
 
     /// Call this before the target is opened. For a new sink with `start: now`, it saves the feed's
     /// current end in the mesh, so that no event is missed while the target is down.
     func prepare() async throws {
         guard recorded == nil, filter.startsNow || !connection.isCheckpointing else { return }
-        var progress = SinkProgress(try await ledger.load(), filter: filter)
+        var progress = SinkProgress(try await journal.load(), filter: filter)
         if filter.startsNow, progress.isNew {
             progress = try await mesh.site.ask(within: .seconds(60)) { [progress] client in
                 var (progress, request) = (progress, progress.request)
@@ -51,7 +51,7 @@ actor ProgressStore {
                 }
                 throw ClientError.unreachable("the server ended the feed")
             }
-            try await ledger.save(progress.takeUnsaved(), of: progress.progress)
+            try await journal.save(progress.takeUnsaved(), of: progress.progress)
         }
         recorded = progress.progress
         if !connection.isCheckpointing { current = progress }
@@ -100,7 +100,7 @@ actor ProgressStore {
         else { return }
         let began = ContinuousClock.now
         do {
-            try await ledger.save(update, of: progress)
+            try await journal.save(update, of: progress)
             (savedAt, unsavedEvents) = (.now, 0)
             monitor.setWarning("progress", nil)
         } catch {

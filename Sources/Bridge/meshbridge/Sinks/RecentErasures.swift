@@ -5,7 +5,7 @@ import MeshClient
 
 /// Fetches recent erasures (permanent removals of records), so that a stalled sink can drop the
 /// erased events that it has buffered. The feed reports an erasure only after those events.
-struct ErasureScreen {
+struct RecentErasures {
     private static let erasuresMax = 256
 
     let filter: FeedFilter

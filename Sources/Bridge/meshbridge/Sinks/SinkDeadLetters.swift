@@ -5,7 +5,7 @@ import MeshClient
 
 /// A sink's dead letters. If the target refuses an erasure (the permanent removal of records), this
 /// also records the refusal, so that the erasure is not reported as complete.
-actor SinkLetters {
+actor SinkDeadLetters {
     private static let maintenanceInterval = Duration.seconds(2)
 
     let store: DeadLetters<FeedEvent>

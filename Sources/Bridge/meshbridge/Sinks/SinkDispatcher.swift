@@ -9,22 +9,22 @@ actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
     /// Shorter back-pressure is normal, and the status does not show it.
     private static let deferralGrace = Duration.seconds(1)
-    private static let screenInterval = Duration.seconds(1)
+    private static let erasureCheckInterval = Duration.seconds(1)
     /// How many batches to filter after a stall. It exceeds what the sink and sockets can buffer.
-    private static let screenedBatches = ReadAhead.batchesMax + 32
+    private static let filteredBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
-    private let letters: SinkLetters
+    private let letters: SinkDeadLetters
     private let progress: ProgressStore
     private let monitor: Monitor
-    private let screen: ErasureScreen
+    private let erasures: RecentErasures
     private let epoch = ContinuousClock.now
     private var queue = DeliveryQueue()
     private var announcedPause: String?
     /// The ids of the batch's dead letters, in case it restarts from the target's progress.
-    private var filed: Set<String> = []
+    private var deadLetterIDs: Set<String> = []
     /// The event that the status names as blocking.
-    private var shown: Delivery?
+    private var blocker: Delivery?
     /// The id of the delivery at which the last call failed although the target was reachable.
     private var failedID: String?
     /// The latest refusals, kept to redact the record key when the reason for a pause quotes one.
@@ -33,24 +33,26 @@ actor SinkDispatcher {
     /// Whether the previous call on this connection had a refusal.
     private var followsRefusal: Bool = false
     /// The start of the stall, or the last check for erasures during it.
-    private var unscreenedSince: Duration?
+    private var uncheckedSince: Duration?
     private var erased = (removals: Removals(), batchesLeft: 0)
 
     init(
-        _ connection: SinkConnection, letters: SinkLetters, progress: ProgressStore,
-        screen: ErasureScreen, monitor: Monitor
+        _ connection: SinkConnection, letters: SinkDeadLetters, progress: ProgressStore,
+        erasures: RecentErasures, monitor: Monitor
     ) {
         self.connection = connection
         self.letters = letters
         self.progress = progress
-        self.screen = screen
+        self.erasures = erasures
         self.monitor = monitor
     }
 
     private var now: Duration { epoch.duration(to: .now) }
 
     func load(_ deliveries: [Delivery]) {
-        queue.load(filed.isEmpty ? deliveries : deliveries.filter { !filed.contains($0.id) })
+        queue.load(
+            deadLetterIDs.isEmpty
+                ? deliveries : deliveries.filter { !deadLetterIDs.contains($0.id) })
         guard erased.batchesLeft > 0 else { return }
         erased.batchesLeft -= 1
         dropErased()
@@ -58,8 +60,10 @@ actor SinkDispatcher {
 
     /// Call this once the feed position has advanced past the batch.
     func finishBatch() async throws {
-        filed = []
-        for delivery in queue.redeemed { try await letters.store.remove(delivery.event.letterID) }
+        deadLetterIDs = []
+        for delivery in queue.deliveredLetters {
+            try await letters.store.remove(delivery.event.letterID)
+        }
         queue.load([])
     }
 
@@ -75,7 +79,7 @@ actor SinkDispatcher {
     /// Keeps the connection alive between batches.
     func idle() async throws {
         do { try await connection.keepAlive() } catch {
-            unscreenedSince = unscreenedSince ?? now
+            uncheckedSince = uncheckedSince ?? now
             throw error
         }
     }
@@ -107,10 +111,10 @@ actor SinkDispatcher {
         await applyRequests()
         switch queue.step(at: now) {
         case .done: return false
-        case .file(let delivery, let reason):
+        case .storeLetter(let delivery, let reason):
             try await letters.add(delivery, reason: reason)
-            queue.finishFiling()
-            filed.insert(delivery.id)
+            queue.didStoreLetter()
+            deadLetterIDs.insert(delivery.id)
             // Storing many dead letters can take longer than the broker's heartbeat interval.
             try await connection.keepAlive()
         case .send where monitor.isPausedByOperator, .halted: try await wait(Self.pollInterval)
@@ -121,8 +125,8 @@ actor SinkDispatcher {
     }
 
     private func applyRequests() async {
-        if let shown, monitor.takeSkip() {
-            queue.skip(shown, at: now)
+        if let blocker, monitor.takeSkip() {
+            queue.skip(blocker, at: now)
             clearStall()
         } else if announcedPause != nil, !monitor.isPaused {
             queue.resume()
@@ -136,12 +140,12 @@ actor SinkDispatcher {
     }
 
     private func send() async throws {
-        if shown != nil, announcedPause != nil { await renewCredentials() }
+        if blocker != nil, announcedPause != nil { await renewCredentials() }
         try await connect()
-        if await !letters.containsAll(queue.recallable) { queue.forgetLetters() }
-        if let since = unscreenedSince, now - since >= Self.screenInterval {
-            unscreenedSince = nil
-            if let removals = await screen.latest() { erased = (removals, Self.screenedBatches) }
+        if await !letters.containsAll(queue.streakLetters) { queue.forgetLetters() }
+        if let since = uncheckedSince, now - since >= Self.erasureCheckInterval {
+            uncheckedSince = nil
+            if let removals = await erasures.latest() { erased = (removals, Self.filteredBatches) }
             dropErased()
             guard case .send = queue.step(at: now) else { return }
         }
@@ -152,14 +156,14 @@ actor SinkDispatcher {
         let isDeferred = report.outcomes.contains { if case .deferred = $0 { true } else { false } }
         if isDeferred, failure == nil { monitor.countFailure() }
         // The outcomes may belong to a transaction that was rolled back.
-        let isVoid = failure != nil && connection.isCheckpointing
+        let isRolledBack = failure != nil && connection.isCheckpointing
         queue.finishSend(
-            isVoid ? SendReport(count: 0) : report, at: now, jitter: .random(in: 0...1))
+            isRolledBack ? SendReport(count: 0) : report, at: now, jitter: .random(in: 0...1))
         let hasFailed: Bool = failure.map { !$0.isTargetOutage } ?? isDeferred
         failedID = hasFailed ? queue.blocking?.id : nil
-        let hasProgress = !isVoid && report.hasProgress
+        let hasProgress = !isRolledBack && report.hasProgress
         if hasProgress {
-            unscreenedSince = nil
+            uncheckedSince = nil
             clearStall()
             // A checkpointing sink that failed earlier may fail again before its commit.
             if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
@@ -170,7 +174,8 @@ actor SinkDispatcher {
         }
         let isExpected = exchange(&followsRefusal, with: failure == nil && report.hasRefusal)
         guard let failure else { return }
-        guard hasProgress || isExpected, !isVoid, !(failure is Standby), !Task.isCancelled else {
+        guard hasProgress || isExpected, !isRolledBack, !(failure is Standby), !Task.isCancelled
+        else {
             throw failure
         }
         // Some brokers disconnect after each refusal, so reconnect without a back-off. That reaches
@@ -212,12 +217,12 @@ actor SinkDispatcher {
     }
 
     private func noteStall() {
-        shown = queue.pauseReason != nil || queue.blocking?.id == failedID ? queue.blocking : nil
-        monitor.setBlocking(shown?.event.id, subject: nil)
-        unscreenedSince = unscreenedSince ?? now
+        blocker = queue.pauseReason != nil || queue.blocking?.id == failedID ? queue.blocking : nil
+        monitor.setBlocking(blocker?.event.id, subject: nil)
+        uncheckedSince = uncheckedSince ?? now
     }
 
     private func clearStall() {
-        if shown.take() != nil { monitor.setBlocking(nil, subject: nil) }
+        if blocker.take() != nil { monitor.setBlocking(nil, subject: nil) }
     }
 }

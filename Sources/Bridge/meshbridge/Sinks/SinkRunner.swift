@@ -21,7 +21,7 @@ final class SinkRunner: Sendable {
     private let connection: SinkConnection
     private let progress: ProgressStore
     private let destinations: DestinationStore
-    private let letters: SinkLetters
+    private let letters: SinkDeadLetters
     private let dispatcher: SinkDispatcher
     private let replayer: EventReplayer
     private let lag: LagMeter
@@ -42,10 +42,10 @@ final class SinkRunner: Sendable {
             monitor: monitor)
         destinations = DestinationStore(destination: destination, mesh: mesh, monitor: monitor)
         lag = LagMeter(progress: progress, mesh: mesh, monitor: monitor)
-        letters = SinkLetters(filter: filter, mesh: mesh, monitor: monitor)
+        letters = SinkDeadLetters(filter: filter, mesh: mesh, monitor: monitor)
         dispatcher = SinkDispatcher(
             connection, letters: letters, progress: progress,
-            screen: ErasureScreen(filter: filter, mesh: mesh, monitor: monitor),
+            erasures: RecentErasures(filter: filter, mesh: mesh, monitor: monitor),
             monitor: monitor)
         replayer = EventReplayer(
             connection, letters: letters, progress: progress, mesh: mesh, monitor: monitor)

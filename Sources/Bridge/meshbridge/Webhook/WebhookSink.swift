@@ -35,7 +35,7 @@ actor WebhookSink: Sink {
 
     /// After a failure it starts no further request, but awaits those in flight.
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
-        let pool = try pool.orClosed()
+        let pool = try pool.requireOpen()
         let requests = try self.requests.take() ?? WebhookRequests(settings)
         var unsent = deliveries.indices
         var failure: BridgeError?

@@ -34,7 +34,7 @@ struct BackupCommand: AsyncParsableCommand {
         let client = try connection.client()
         let passphrase =
             try passphraseFile.map(Passphrase.read)
-            ?? (encrypt ? Passphrase.askTwice(for: "the backup") : nil)
+            ?? (encrypt ? Passphrase.promptTwice(for: "the backup") : nil)
         let suffix = passphrase == nil ? "" : ", encrypted"
         if let stream = try openStream() {
             var verifier = BackupVerifier(name: "the backup from the server")
@@ -42,7 +42,7 @@ struct BackupCommand: AsyncParsableCommand {
                 try verifier.consume(archive)
                 try stream.write(output[...])
             }
-            Console.complain("backed up \(try verifier.finish())\(suffix)")
+            Console.report("backed up \(try verifier.finish())\(suffix)")
         } else {
             let draft = try DraftFile(replacing: file)
             try await download(from: client, passphrase: passphrase) { try draft.write($1) }
@@ -55,7 +55,7 @@ struct BackupCommand: AsyncParsableCommand {
         } catch let problem as Problem where problem.code == "not_found" {
             // Version 0.2.0 does not track its backups.
         } catch {
-            Console.complain("! the backup is complete, but the server did not record it: \(error)")
+            Console.report("! the backup is complete, but the server did not record it: \(error)")
         }
     }
 

@@ -31,7 +31,8 @@ struct BackupInput {
             ? try OpenFile(dup(STDIN_FILENO), name: "standard input")
             : try OpenFile(open(path, O_RDONLY | O_CLOEXEC), name: path, verb: "read")
         try self.init(file) {
-            let passphrase = try passphraseFile.map(Passphrase.read) ?? Passphrase.atTerminal(path)
+            let passphrase =
+                try passphraseFile.map(Passphrase.read) ?? Passphrase.promptIfTerminal(path)
             guard let passphrase else {
                 throw Failure(
                     "\(file.name) is encrypted; run this on a terminal or give --passphrase-file")

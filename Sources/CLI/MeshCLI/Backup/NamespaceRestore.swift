@@ -55,7 +55,7 @@ struct NamespaceRestore {
         } else {
             Console.line("backup of \(try staging.extract(input, isComplete: false))")
         }
-        guard try keys.sealing() == .none else {
+        guard try keys.encryption() == .none else {
             throw Failure(
                 "the records in \(input.name) are encrypted at rest, and it lacks their key; use the backup of a server that is not encrypted, such as the centre"
             )
@@ -85,12 +85,12 @@ struct NamespaceRestore {
         if !others.isEmpty {
             let more = others.count > 1 ? " and \(others.count - 1) more" : ""
             let advice = wanted.siteName == nil ? "" : "; select sites with --site"
-            Console.complain("leaving out \(others[0])\(more)\(advice)")
+            Console.report("leaving out \(others[0])\(more)\(advice)")
         }
         guard !scopes.isEmpty else {
             throw Failure("the backup has no records of \(wanted)", code: 4)
         }
-        let root = try RootDocument(carried: Hex.decode(try await client.root().document) ?? [])
+        let root = try RootDocument(bundle: Hex.decode(try await client.root().document) ?? [])
         let erasures = Dictionary(
             grouping: try await ErasureDocuments(partitions: PartitionClients(client), root: root)
                 .all(), by: \.scope)
@@ -110,12 +110,12 @@ struct NamespaceRestore {
             }
             for (count, cause) in [(erased, "erased"), (expired, "expired")] where count > 0 {
                 let keys = count == 1 ? "key" : "keys"
-                Console.complain("leaving out \(count) \(cause) \(keys) of \(scope)")
+                Console.report("leaving out \(count) \(cause) \(keys) of \(scope)")
             }
             all.append((scope, counts))
         }
         if options.deleteAdded, [.log, .counter].contains(policy.merge) {
-            Console.complain("added keys stay, because a \(policy.merge.name) has no deletion")
+            Console.report("added keys stay, because a \(policy.merge.name) has no deletion")
         }
         return all
     }
@@ -181,8 +181,8 @@ struct NamespaceRestore {
             throw Failure("nothing was written; add --yes to make \(Self.writes(plan.writeCount))")
         }
         StandardStream.errors.write("make \(Self.writes(plan.writeCount))? [y/N] ".utf8)
-        let answer = readLine()?.stripped.lowercased()
-        guard answer == "y" || answer == "yes" else {
+        let response = readLine()?.stripped.lowercased()
+        guard response == "y" || response == "yes" else {
             throw Failure("not confirmed; nothing was written")
         }
     }
@@ -196,7 +196,7 @@ struct NamespaceRestore {
                 return true
             }
         } catch {
-            Console.complain("\(outcome); run the command again to continue")
+            Console.report("\(outcome); run the command again to continue")
             throw error
         }
         guard writer.refusedCount == 0 else {

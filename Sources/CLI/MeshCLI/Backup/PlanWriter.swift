@@ -62,6 +62,6 @@ struct PlanWriter {
     private mutating func refuse(_ batch: BatchRequest, _ message: String) {
         refusedCount += batch.writes.count
         reportCount += 1
-        if reportCount <= Self.reportsMax { Console.complain(message) }
+        if reportCount <= Self.reportsMax { Console.report(message) }
     }
 }

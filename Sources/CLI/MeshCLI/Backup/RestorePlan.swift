@@ -32,7 +32,7 @@ final class RestorePlan {
     func add(_ write: BatchWrite, to scope: Scope, from backup: StoreReader) throws {
         guard let head = write.fileHead else { return try add(write, site: scope.siteName) }
         guard try files.add(head, key: write.key, from: FileParts(of: scope, in: backup)) else {
-            return Console.complain("leaving out '\(write.key)': the backup lacks its content")
+            return Console.report("leaving out '\(write.key)': the backup lacks its content")
         }
         try flush()
         try add(write, site: scope.siteName)

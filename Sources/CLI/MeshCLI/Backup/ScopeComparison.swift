@@ -67,8 +67,8 @@ struct ScopeComparison {
             try visit(KeyDifference(key: key, old: saved, live: current, merge: merge))
         }
         // A record that the backup lost to corruption would look like a key that was added later.
-        backup.settle()
-        guard try backup.reader.damageCount(in: scope) == 0 else {
+        backup.waitUntilIdle()
+        guard try backup.reader.lostRecordCount(in: scope) == 0 else {
             throw Failure(
                 "the backup lacks records of \(scope) that were corrupt; use another backup")
         }

@@ -41,16 +41,16 @@ struct ServerRestore {
         guard flock(lock.descriptor, LOCK_EX | LOCK_NB) == 0 else {
             throw Failure("another restore into \(path) is running")
         }
-        try requireRoom()
+        try requireVacantTarget()
         let stagingPath = "\(path)/\(Self.stagingName)"
         FileManager.default.removeTemporary(stagingPath)
         let manifest = try await StagingArea.with(path: stagingPath) { staging in
             input.isDatabase ? try restoreDatabase(in: staging) : try restoreArchive(in: staging)
         }
-        for note in notes(manifest) { Console.complain(note) }
+        for note in notes(manifest) { Console.report(note) }
     }
 
-    private func requireRoom() throws {
+    private func requireVacantTarget() throws {
         let names = try FileManager.default.contentsOfDirectory(atPath: path).sorted()
         if input.isDatabase {
             if let name = names.first(where: ["mesh.sqlite", "mesh.sqlite-wal"].contains) {

@@ -83,9 +83,10 @@ struct StagingArea {
             )
         }
         let identity = try directory.identity()
-        let isSealed = try directory.sealing() != .none
+        let isEncrypted = try directory.encryption() != .none
         try input.copy(to: database)
-        do { try SQLiteRestore.adopt(database, as: identity, verifiesRecords: !isSealed) } catch {
+        do { try SQLiteRestore.adopt(database, as: identity, verifiesRecords: !isEncrypted) } catch
+        {
             throw Failure("\(input.name) cannot be used: \(error)")
         }
         return identity

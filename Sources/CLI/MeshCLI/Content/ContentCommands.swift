@@ -95,15 +95,15 @@ struct Publish: AsyncParsableCommand {
     func run() async throws {
         try Sodium.start()
         let client = try connection.client()
-        let keyFolder = try keys.folder(for: connection)
-        let root = try keyFolder.root()
+        let keyDirectory = try keys.folder(for: connection)
+        let root = try keyDirectory.root()
         let latest = try await Publication.latest(client, channel, root: root)
         let bar = ProgressBar("reading")
         let source = try ContentFolder(folder, channel: channel, options: files) {
             bar.show($0)
         }
         bar.end()
-        try await source.snapshot.settle()
+        try await source.snapshot.waitUntilQuiet()
         try source.snapshot.check()
         try confirmIfEmpty(source.manifest)
         try await warn(about: source, after: latest, client)
@@ -114,26 +114,27 @@ struct Publish: AsyncParsableCommand {
         let plan = try scheduled.plan(for: schedule.displaced(byTime: activateAt, for: audience)) {
             $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
         }
-        let charter = try charter(keyFolder, latest)
-        let number = try keyFolder.nextRelease(
-            of: channel, charter, after: latest?.release.number, isKept: !dryRun)
+        let delegation = try delegation(keyDirectory, latest)
+        let number = try keyDirectory.nextRelease(
+            of: channel, delegation, after: latest?.release.number, persists: !dryRun)
         let release = Release(
             channel: channel, number: number, audience: audience, manifest: manifest,
             manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
             files: UInt32(source.manifest.files.count), created: Publication.now,
             message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
         if dryRun {
-            try await explain(client, source, latest: latest, release: release)
-            for note in plan.notes { Console.complain("dry run: \(note)") }
+            try await printDryRun(client, source, latest: latest, release: release)
+            for note in plan.notes { Console.report("dry run: \(note)") }
             return
         }
         let signer = ReleaseSigner(
-            client: client, keys: keyFolder, root: root, charter: charter, schedule: schedule)
+            client: client, keys: keyDirectory, root: root, delegation: delegation,
+            schedule: schedule)
         let signed = try signer.sign(release, after: try await signer.predecessor(of: release))
         let reissues = try await signer.reissue(plan.kept, after: release)
         try await Publication.send(client, signed, manifest: bytes, source: source)
         Console.line("\(channel) \(release.number)")
-        for note in plan.notes { Console.complain(note) }
+        for note in plan.notes { Console.report(note) }
         try await signer.publish(reissues)
     }
 
@@ -141,11 +142,11 @@ struct Publish: AsyncParsableCommand {
     private func confirmIfEmpty(_ manifest: Manifest) throws {
         guard manifest.byteCount == 0, !allowEmpty else { return }
         let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
-        Console.complain(
+        Console.report(
             "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
         )
         guard !dryRun, isatty(STDIN_FILENO) == 1 else { return }
-        try Console.demand(channel, given: nil, to: "publish an empty release")
+        try Console.confirm(channel, given: nil, to: "publish an empty release")
     }
 
     /// Reports what the release lacks that its publisher might expect.
@@ -156,7 +157,7 @@ struct Publish: AsyncParsableCommand {
         if !excluded.isEmpty {
             let rest = excluded.dropFirst(10).count
             let names = excluded.prefix(10).joined(separator: ", ").replacing("\r", with: "")
-            Console.complain(
+            Console.report(
                 "left out \(names)\(rest > 0 ? " and \(rest) more" : ""); --include-all publishes them"
             )
         }
@@ -167,20 +168,22 @@ struct Publish: AsyncParsableCommand {
             let previous = try await client.manifest("\(release.manifest)"),
             hasFallback(try Manifest(decoding: previous))
         else { return }
-        Console.complain(
+        Console.report(
             "release \(release.number) has a fallback page and this one has none; see --fallback")
     }
 
-    private func charter(_ folder: KeyFolder, _ latest: SignedRelease?) throws -> Charter {
-        let own = try folder.charter(channel)
-        if let own, own.epoch >= latest?.charter.epoch ?? 0 { return own }
-        if let latest { return latest.charter }
+    private func delegation(_ folder: KeyDirectory, _ latest: SignedRelease?) throws
+        -> PublisherDelegation
+    {
+        let own = try folder.delegation(channel)
+        if let own, own.epoch >= latest?.delegation.epoch ?? 0 { return own }
+        if let latest { return latest.delegation }
         guard !dryRun else {
-            return Charter(
+            return PublisherDelegation(
                 channel: channel, epoch: 1, threshold: 1, keys: [.zero], root: try folder.root(),
                 signers: [])
         }
-        return try folder.makeCharter(
+        return try folder.makeDelegation(
             channel, epoch: 1, publishers: publishers, threshold: threshold ?? publishers)
     }
 
@@ -191,9 +194,9 @@ struct Publish: AsyncParsableCommand {
                     "--stage '\(text)' is not site:NAME[,NAME], group:NAME, a percentage from 1% to 100%, or all"
                 )
             }
-            if case .sites(let names) = stage, names.count > ContentSpecification.ringNamesMax {
+            if case .sites(let names) = stage, names.count > ContentSpecification.stageSitesMax {
                 throw ValidationError(
-                    "a stage may name at most \(ContentSpecification.ringNamesMax) sites; use a group"
+                    "a stage may name at most \(ContentSpecification.stageSitesMax) sites; use a group"
                 )
             }
             return stage
@@ -207,7 +210,7 @@ struct Publish: AsyncParsableCommand {
         return stages
     }
 
-    private func explain(
+    private func printDryRun(
         _ client: NodeClient, _ source: ContentFolder, latest: SignedRelease?, release: Release
     ) async throws {
         var known: Set<Digest> = []
@@ -256,7 +259,7 @@ struct Rollback: AsyncParsableCommand {
         let newest: String? = schedule.releases.last?.release
         let plan = try scheduled.plan(for: schedule.pending.filter { $0.release == newest })
         Console.line("\(channel) \(try await client.rollBack(channel).release)")
-        for note in plan.notes { Console.complain(note) }
+        for note in plan.notes { Console.report(note) }
     }
 
     private func signRollback(_ client: NodeClient, _ schedule: ChannelSchedule) async throws {
@@ -268,33 +271,33 @@ struct Rollback: AsyncParsableCommand {
         }
         let audience = latest.release.audience
         let old = try await Publication.release(
-            try wanted(schedule), of: channel, client, root: root)
+            try targetRelease(schedule), of: channel, client, root: root)
         let plan = try scheduled.plan(for: schedule.displaced(byTime: "", for: audience))
         if release == nil {
             // The server chose this release, so the operator confirms it before it is signed.
             Console.line(
                 "\(channel) \(old.number) of \(Console.date(old.created)): \(old.files) files, \(Console.size(old.totalBytes)) \(old.message)"
             )
-            try Console.demand("\(old.number)", given: confirm, to: "serve it again")
+            try Console.confirm("\(old.number)", given: confirm, to: "serve it again")
         }
-        let charter = try folder.charter(channel) ?? latest.charter
-        let number = try folder.nextRelease(of: channel, charter, after: latest.release.number)
-        let back = Release(
+        let delegation = try folder.delegation(channel) ?? latest.delegation
+        let number = try folder.nextRelease(of: channel, delegation, after: latest.release.number)
+        let rollback = Release(
             channel: channel, number: number, audience: audience,
             manifest: old.manifest, manifestBytes: old.manifestBytes, totalBytes: old.totalBytes,
             files: old.files, created: Publication.now, message: "back to \(old.number)",
             rollbackOf: old.number.version)
         let signer = ReleaseSigner(
-            client: client, keys: folder, root: root, charter: charter, schedule: schedule)
-        let signed = try signer.sign(back, after: nil)
-        let reissues = try await signer.reissue(plan.kept, after: back)
+            client: client, keys: folder, root: root, delegation: delegation, schedule: schedule)
+        let signed = try signer.sign(rollback, after: nil)
+        let reissues = try await signer.reissue(plan.kept, after: rollback)
         Console.line("\(channel) \(try await client.commitPublication(signed.encoded).release)")
-        for note in plan.notes { Console.complain(note) }
+        for note in plan.notes { Console.report(note) }
         try await signer.publish(reissues)
     }
 
     /// The number of the release to return to. By default that is never one that is not yet due.
-    private func wanted(_ schedule: ChannelSchedule) throws -> String {
+    private func targetRelease(_ schedule: ChannelSchedule) throws -> String {
         let undone =
             scheduled.keepScheduled
             ? schedule.releases.filter { !schedule.isFuture($0) } : schedule.releases
@@ -343,16 +346,16 @@ struct Rotate: AsyncParsableCommand {
     func run() async throws {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
-        let fleet = try await FleetCharters(
+        let fleet = try await FleetDelegations(
             of: [channel], at: connection.client(), root: folder.root())
         let known = max(
-            fleet.charters.map(\.epoch).max() ?? 0, try folder.charter(channel)?.epoch ?? 0)
+            fleet.delegations.map(\.epoch).max() ?? 0, try folder.delegation(channel)?.epoch ?? 0)
         guard known < .max else {
             throw Failure("channel '\(channel)' has used all key epochs; publish to a new channel")
         }
-        let charter = try folder.makeCharter(
+        let delegation = try folder.makeDelegation(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
-        Console.line("\(channel) epoch \(charter.epoch)")
+        Console.line("\(channel) epoch \(delegation.epoch)")
         // A shard that is down or stolen must not be able to prevent the rotation.
         if let gap = fleet.gaps.first {
             throw Failure("\(gap). Rotate again if a later epoch is in use there", code: 2)

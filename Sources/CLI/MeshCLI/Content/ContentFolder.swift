@@ -29,10 +29,10 @@ struct ContentFolder {
         var read: UInt64 = 0
         snapshot = try FolderSnapshot(root, options)
         for path in snapshot.paths {
-            if let fault = ContentPath.fault(Array(path.utf8)) {
+            if let fault = ContentPath.violation(Array(path.utf8)) {
                 throw Failure("cannot publish '\(path)': \(fault); rename or remove it")
             }
-            files.append(try Self.cut(root, path, read: &read, progress: progress))
+            files.append(try Self.chunkFile(root, path, read: &read, progress: progress))
         }
         fallback = try options.fallback.map { try Self.addFallback($0, to: &files, in: root) }
         guard files.count <= ContentSpecification.filesMax else {
@@ -42,7 +42,7 @@ struct ContentFolder {
         }
         let list = Manifest(channel: channel, files: files)
         // Decoding applies the same validation as a server, with the same error messages.
-        do throws(ContentRefusal) { manifest = try Manifest(decoding: list.encoded) } catch {
+        do throws(ReleaseError) { manifest = try Manifest(decoding: list.encoded) } catch {
             throw Failure("cannot publish \(root): \(error)")
         }
         layout = Layout(manifest)
@@ -66,13 +66,13 @@ struct ContentFolder {
         return page.path
     }
 
-    private static func cut(
+    private static func chunkFile(
         _ root: String, _ path: String, read: inout UInt64, progress: (UInt64) -> Void
     ) throws -> Manifest.File {
-        let whole = "\(root)/\(path)"
-        let handle = open(whole, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+        let fullPath = "\(root)/\(path)"
+        let handle = open(fullPath, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard handle >= 0 else {
-            throw Failure("cannot read \(whole): \(String(cString: strerror(errno)))")
+            throw Failure("cannot read \(fullPath): \(String(cString: strerror(errno)))")
         }
         defer { close(handle) }
         var status = stat()
@@ -85,11 +85,11 @@ struct ContentFolder {
             if !isAtEnd, buffer.count - start < ContentSpecification.chunkBytesMax {
                 buffer.removeFirst(start)
                 start = 0
-                isAtEnd = try !Self.fill(&buffer, handle, path: whole)
+                isAtEnd = try !Self.fill(&buffer, handle, path: fullPath)
             }
             guard start < buffer.count else { break }
             let length = buffer.withUnsafeBytes {
-                Chunker.cut(UnsafeRawBufferPointer(rebasing: $0[start...]))
+                Chunker.firstChunkLength(UnsafeRawBufferPointer(rebasing: $0[start...]))
             }
             let id = Manifest.id(of: Array(buffer[start..<(start + length)]))
             chunks.append(Manifest.Chunk(id: id, byteCount: UInt32(length)))
@@ -116,9 +116,9 @@ struct ContentFolder {
     }
 
     /// Reads a chunk again and checks its hash, in case the file has changed since it was hashed.
-    func chunk(_ place: Int) throws -> [UInt8] {
-        let chunk = layout.chunks[place]
-        guard let position = layout.positions[place].first else { return [] }
+    func chunk(_ index: Int) throws -> [UInt8] {
+        let chunk = layout.chunks[index]
+        guard let position = layout.positions[index].first else { return [] }
         let name = manifest.files[position.file].path
         let path = "\(root)/\(name == FallbackPage.path ? fallback ?? name : name)"
         let handle = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)

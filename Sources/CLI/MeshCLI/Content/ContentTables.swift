@@ -23,7 +23,7 @@ struct ContentList: AsyncParsableCommand {
         "ACTIVATES", "STAGE", "MESSAGE",
     ]
 
-    @OptionGroup var look: ContentLook
+    @OptionGroup var look: ChannelOptions
 
     func run() async throws {
         try await look.show { view in
@@ -34,7 +34,7 @@ struct ContentList: AsyncParsableCommand {
             }
             look.output.table(
                 Self.header, rows, optional: ["FILES", "AUDIENCE", "STORED", "SIZE", "CREATED"])
-        } verdict: { _ in
+        } exitCode: { _ in
             .success
         }
     }
@@ -88,13 +88,13 @@ struct ContentStatus: AsyncParsableCommand {
         "REPORTED", "WAITING-FOR",
     ]
 
-    @OptionGroup var look: ContentLook
+    @OptionGroup var look: ChannelOptions
 
     func run() async throws {
-        try await look.show(table: show, verdict: Self.verdict)
+        try await look.show(table: show, exitCode: Self.exitCode)
     }
 
-    private static func verdict(_ view: ContentView) -> ExitCode {
+    private static func exitCode(_ view: ContentView) -> ExitCode {
         var isBehind = false
         for channel in view.channels {
             let schedule = ChannelSchedule(channel.channel, in: view)

@@ -9,9 +9,9 @@ import MeshTrust
 ///
 /// A release for one site exists only at that site's shard of the centre, so all shards are
 /// queried.
-struct FleetCharters {
+struct FleetDelegations {
     /// The delegation in each shard's latest release of each channel.
-    private(set) var charters: [Charter] = []
+    private(set) var delegations: [PublisherDelegation] = []
     /// The reasons why the result may be incomplete.
     private(set) var gaps: [String] = []
     private var releasesSeen: [String: Set<String>] = [:]
@@ -56,7 +56,7 @@ struct FleetCharters {
                 .subtracting(releasesSeen[channel] ?? [])
             guard isHome || !unseen.isEmpty else { continue }
             if let signed = try await Publication.latest(client, channel, root: root) {
-                charters.append(signed.charter)
+                delegations.append(signed.delegation)
                 releasesSeen[channel, default: []].formUnion(unseen)
             } else if !unseen.isEmpty {
                 gaps.append(

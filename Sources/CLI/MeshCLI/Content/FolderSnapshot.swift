@@ -6,7 +6,7 @@ internal import MeshIdentity
 
 /// The files of a directory with their sizes and times, to detect changes while it is published.
 struct FolderSnapshot {
-    private struct Stamp: Equatable {
+    private struct FileState: Equatable {
         let path: String
         let size: Int
         let identity: [Int]
@@ -30,7 +30,7 @@ struct FolderSnapshot {
     private let root: String
     private let options: FolderOptions
     /// Keyed by the bytes of the path, because strings equate different Unicode forms.
-    private var files: [[UInt8]: Stamp] = [:]
+    private var files: [[UInt8]: FileState] = [:]
     /// The files and directories that were left out.
     private(set) var excluded: [String] = []
 
@@ -65,7 +65,7 @@ struct FolderSnapshot {
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
-                case S_IFREG: files[Array(path.utf8)] = Stamp(path: path, status)
+                case S_IFREG: files[Array(path.utf8)] = FileState(path: path, status)
                 case S_IFLNK where options.skipLinks: break
                 case S_IFLNK:
                     throw Failure(
@@ -80,7 +80,7 @@ struct FolderSnapshot {
 
     /// Waits until the newest file has been left alone for a moment, so that `check` catches a
     /// writer that it cannot see, such as one on another machine.
-    func settle() async throws {
+    func waitUntilQuiet() async throws {
         let now = Date().timeIntervalSince1970
         let waits = files.values.map { $0.quietSeconds - abs(now - $0.changed) }
         if let wait = waits.max(), wait > 0 { try await Task.sleep(for: .seconds(wait)) }
@@ -90,9 +90,9 @@ struct FolderSnapshot {
     func check() throws {
         let writer = openForWriting()
         let current = try FolderSnapshot(root, options).files
-        var changes = files.compactMap { key, stamp -> String? in
-            guard current[key] != stamp else { return nil }
-            return "'\(stamp.path)' \(current[key] == nil ? "vanished" : "changed")"
+        var changes = files.compactMap { key, state -> String? in
+            guard current[key] != state else { return nil }
+            return "'\(state.path)' \(current[key] == nil ? "vanished" : "changed")"
         }
         changes += current.filter { files[$0.key] == nil }.map { "'\($0.value.path)' appeared" }
         let advice = "nothing was published; publish again when \(root) is complete"

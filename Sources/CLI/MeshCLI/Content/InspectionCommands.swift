@@ -8,14 +8,14 @@ import MeshCore
 import MeshProcess
 
 /// The arguments that `content list` and `content status` share.
-struct ContentLook: ParsableArguments {
+struct ChannelOptions: ParsableArguments {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "Show only this channel.") var channel: String?
 
     /// Fetches and prints the channels. Exits with 4 if the selected channel is unknown.
     func show(
-        table: (ContentView) -> Void, verdict: (ContentView) -> ExitCode
+        table: (ContentView) -> Void, exitCode: (ContentView) -> ExitCode
     ) async throws {
         let client = try connection.client()
         try await output.show {
@@ -23,10 +23,10 @@ struct ContentLook: ParsableArguments {
             if let channel { view.channels.removeAll { $0.channel != channel } }
             switch output.output {
             case .json, .ndjson: try Console.json(view)
-            case .name: for one in view.channels { Console.line(one.channel) }
+            case .name: for entry in view.channels { Console.line(entry.channel) }
             case .table, .wide: table(view)
             }
-            return channel != nil && view.channels.isEmpty ? ExitCode(4) : verdict(view)
+            return channel != nil && view.channels.isEmpty ? ExitCode(4) : exitCode(view)
         }
     }
 }
@@ -49,7 +49,7 @@ struct Verify: AsyncParsableCommand {
         let view = try await connection.client().verifyContent(channel)
         Console.line("\(view.chunks) chunks read, \(view.damaged) damaged")
         if view.damaged > 0 {
-            Console.complain(
+            Console.report(
                 "the server is downloading the corrupt chunks again, and answers 503 for their files until then"
             )
             throw ExitCode(2)

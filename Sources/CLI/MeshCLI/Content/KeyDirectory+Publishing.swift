@@ -9,7 +9,7 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-extension KeyFolder {
+extension KeyDirectory {
     /// Loads the signing keys whose file names start with `prefix`.
     func signingKeys(_ prefix: String) throws -> [SigningKey] {
         let names = try FileManager.default.names(in: path)
@@ -22,25 +22,25 @@ extension KeyFolder {
     }
 
     /// Creates publish keys for a channel, and a delegation to them that the root keys sign.
-    func makeCharter(
+    func makeDelegation(
         _ channel: String, epoch: UInt32, publishers: Int, threshold: Int
-    ) throws -> Charter {
+    ) throws -> PublisherDelegation {
         let root = try root()
         let roots = try rootKeys(of: root, for: "creating publish keys for '\(channel)'")
         let keys = try (0..<publishers).map { _ in try Self.newKey() }
         for (index, key) in keys.enumerated() {
             try writeSecret(key.seed.array, "publish-\(channel)-\(epoch)-\(index + 1).key")
         }
-        let charter = Charter(
+        let delegation = PublisherDelegation(
             channel: channel, epoch: epoch, threshold: UInt8(threshold),
             keys: keys.map(\.publicKey.id), root: root, signers: roots)
         var writer = WireWriter()
-        charter.encode(to: &writer)
+        delegation.encode(to: &writer)
         try write(writer.bytes, "charter-\(channel)")
-        Console.complain(
+        Console.report(
             "created the publish keys of channel '\(channel)': \(path)/publish-\(channel)-\(epoch)-*.key"
         )
-        return charter
+        return delegation
     }
 
     /// The channels for which the directory has a publisher delegation (a `charter-` file).
@@ -49,11 +49,11 @@ extension KeyFolder {
         return names.filter { $0.hasPrefix("charter-") }.map { String($0.dropFirst(8)) }.sorted()
     }
 
-    func charter(_ channel: String) throws -> Charter? {
+    func delegation(_ channel: String) throws -> PublisherDelegation? {
         let file = "charter-\(channel)"
         guard FileManager.default.fileExists(atPath: "\(path)/\(file)") else { return nil }
         var reader = WireReader(try read(file))
-        do { return try Charter(from: &reader, root: try root()) } catch {
+        do { return try PublisherDelegation(from: &reader, root: try root()) } catch {
             throw Failure("\(path)/\(file): \(error)")
         }
     }
@@ -67,7 +67,8 @@ extension KeyFolder {
     ///   - latest: the newest release that the server reports.
     ///   - persists: false for a dry run.
     func nextRelease(
-        of channel: String, _ charter: Charter, after latest: ReleaseNumber?, isKept: Bool = true
+        of channel: String, _ delegation: PublisherDelegation, after latest: ReleaseNumber?,
+        persists: Bool = true
     ) throws -> ReleaseNumber {
         let name = "last-release-\(channel)"
         var last: ReleaseNumber?
@@ -80,17 +81,17 @@ extension KeyFolder {
                 )
             }
         }
-        let versions = [last, latest].compactMap(\.self).filter { $0.epoch == charter.epoch }
+        let versions = [last, latest].compactMap(\.self).filter { $0.epoch == delegation.epoch }
             .map(\.version)
         let version = versions.max() ?? 0
         guard version < .max - 3 else {
             throw Failure(
-                "channel '\(channel)' has used all release numbers of epoch \(charter.epoch); run 'meshctl content rotate'"
+                "channel '\(channel)' has used all release numbers of epoch \(delegation.epoch); run 'meshctl content rotate'"
             )
         }
         // Releases get even numbers. The next odd one is for the release's pre-signed rollback.
-        let number = ReleaseNumber(epoch: charter.epoch, version: version / 2 * 2 + 2)
-        if isKept { try write(Array("\(number)\n".utf8), name) }
+        let number = ReleaseNumber(epoch: delegation.epoch, version: version / 2 * 2 + 2)
+        if persists { try write(Array("\(number)\n".utf8), name) }
         return number
     }
 }

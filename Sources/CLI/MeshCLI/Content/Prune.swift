@@ -42,11 +42,11 @@ struct Prune: AsyncParsableCommand {
             } catch let problem as Problem where problem.code == ErrorCode.unknownContent.rawValue {
                 var holder: NodeClient = client
                 holder.partition = view.own.site
-                Console.complain("'\(view.channel)' is stored at shard \(view.own.site)")
+                Console.report("'\(view.channel)' is stored at shard \(view.own.site)")
                 do {
                     views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
                 } catch {
-                    failures.append(FleetCharters.reason(error, at: view.own.site))
+                    failures.append(FleetDelegations.reason(error, at: view.own.site))
                 }
             }
         }

@@ -38,10 +38,10 @@ enum Publication {
     }
 
     static func check(publishers: Int, threshold: Int) throws {
-        let most = ContentSpecification.publishersMax
-        guard (1...most).contains(publishers), (1...publishers).contains(threshold) else {
+        let limit = ContentSpecification.publishersMax
+        guard (1...limit).contains(publishers), (1...publishers).contains(threshold) else {
             throw ValidationError(
-                "--publishers must be from 1 to \(most), and --threshold from 1 to --publishers")
+                "--publishers must be from 1 to \(limit), and --threshold from 1 to --publishers")
         }
     }
 
@@ -86,17 +86,17 @@ enum Publication {
         _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
     ) async throws {
         let missing = try await begin(client, signed: signed.encoded, manifest: manifest)
-        let places = try places(missing, of: source.layout.chunks.count)
-        let all = places.reduce(0) { $0 + UInt64(source.layout.chunks[$1].byteCount) }
-        let bar = ProgressBar("sending", of: all)
+        let indices = try chunkIndices(missing, of: source.layout.chunks.count)
+        let totalBytes = indices.reduce(0) { $0 + UInt64(source.layout.chunks[$1].byteCount) }
+        let bar = ProgressBar("sending", of: totalBytes)
         var sent: UInt64 = 0
-        var rest = places[...]
+        var rest = indices[...]
         while !rest.isEmpty {
             var batch: [Int] = []
             var bytes: [UInt8] = []
-            while let place = rest.first, bytes.count < 4 << 20 {
-                bytes += try source.chunk(place)
-                batch.append(place)
+            while let index = rest.first, bytes.count < 4 << 20 {
+                bytes += try source.chunk(index)
+                batch.append(index)
                 rest = rest.dropFirst()
             }
             try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes: bytes)
@@ -109,7 +109,7 @@ enum Publication {
     }
 
     /// Expands the ranges that a server requests into chunk indices, and checks their bounds.
-    static func places(_ missing: [[Int]], of count: Int) throws -> [Int] {
+    static func chunkIndices(_ missing: [[Int]], of count: Int) throws -> [Int] {
         try missing.flatMap { range -> Range<Int> in
             guard range.count == 2, 0 <= range[0], range[0] < range[1], range[1] <= count else {
                 throw Failure(
@@ -120,13 +120,13 @@ enum Publication {
         }
     }
 
-    private static func ranges(_ places: [Int]) -> [Range<Int>] {
+    private static func ranges(_ indices: [Int]) -> [Range<Int>] {
         var ranges: [Range<Int>] = []
-        for place in places {
-            if let last = ranges.last, last.upperBound == place {
-                ranges[ranges.count - 1] = last.lowerBound..<(place + 1)
+        for index in indices {
+            if let last = ranges.last, last.upperBound == index {
+                ranges[ranges.count - 1] = last.lowerBound..<(index + 1)
             } else {
-                ranges.append(place..<(place + 1))
+                ranges.append(index..<(index + 1))
             }
         }
         return ranges

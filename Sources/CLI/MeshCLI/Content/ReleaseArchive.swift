@@ -13,9 +13,9 @@ import MeshCrypto
 /// The file holds `"MESHREL1"`, the signed release and the manifest (each after a 32-bit length),
 /// and then the chunks in index order. The signature and hashes cover everything, so the courier
 /// need not be trusted.
-private enum Carried {
+private enum ReleaseArchive {
     static let magic = Array("MESHREL1".utf8)
-    static let step = 64
+    static let chunksPerRequest = 64
 }
 
 struct ContentExport: AsyncParsableCommand {
@@ -55,14 +55,14 @@ struct ContentExport: AsyncParsableCommand {
         }
         let file = try SystemFile(out, for: .write)
         var head = WireWriter()
-        head.append(Carried.magic)
+        head.append(ReleaseArchive.magic)
         head.long(signed)
         head.long(manifest)
         try file.write(head.bytes)
         let bar = ProgressBar("writing", of: release.bytes)
         var written: UInt64 = 0
-        for start in stride(from: 0, to: layout.chunks.count, by: Carried.step) {
-            let range = start..<min(start + Carried.step, layout.chunks.count)
+        for start in stride(from: 0, to: layout.chunks.count, by: ReleaseArchive.chunksPerRequest) {
+            let range = start..<min(start + ReleaseArchive.chunksPerRequest, layout.chunks.count)
             let bytes = try await client.chunks(release.manifest, range)
             try file.write(bytes)
             written += UInt64(bytes.count)
@@ -92,22 +92,22 @@ struct ContentImport: AsyncParsableCommand {
         do { handle = try SystemFile(file) } catch {
             throw Failure("cannot open \(file); check that it exists and is readable")
         }
-        guard try take(handle, 8) == Carried.magic else {
+        guard try readExactly(handle, 8) == ReleaseArchive.magic else {
             throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
         }
-        let signed = try long(handle, SignedRelease.byteCountMax)
-        let manifest = try long(handle, ContentSpecification.manifestBytesMax)
+        let signed = try readLengthPrefixed(handle, SignedRelease.byteCountMax)
+        let manifest = try readLengthPrefixed(handle, ContentSpecification.manifestBytesMax)
         let layout = Layout(try Manifest(decoding: manifest))
         let name = "\(Manifest.id(ofManifest: manifest))"
         let client = try connection.client()
         let missing = try await Publication.begin(client, signed: signed, manifest: manifest)
-        let wanted = Set(try Publication.places(missing, of: layout.chunks.count))
+        let wanted = Set(try Publication.chunkIndices(missing, of: layout.chunks.count))
         let bar = ProgressBar("reading")
         var read: UInt64 = 0
-        for (place, chunk) in layout.chunks.enumerated() {
-            let bytes = try take(handle, Int(chunk.byteCount))
-            if wanted.contains(place) {
-                try await client.sendChunks(name, [place..<(place + 1)], bytes: bytes)
+        for (index, chunk) in layout.chunks.enumerated() {
+            let bytes = try readExactly(handle, Int(chunk.byteCount))
+            if wanted.contains(index) {
+                try await client.sendChunks(name, [index..<(index + 1)], bytes: bytes)
             }
             read += UInt64(bytes.count)
             bar.show(read)
@@ -116,7 +116,7 @@ struct ContentImport: AsyncParsableCommand {
         Console.line("release \(try await client.commitPublication(signed).release)")
     }
 
-    private func take(_ handle: SystemFile, _ count: Int) throws -> [UInt8] {
+    private func readExactly(_ handle: SystemFile, _ count: Int) throws -> [UInt8] {
         let bytes = try handle.read(upTo: count)
         guard bytes.count == count else {
             throw Failure("\(file) is truncated; copy or export it again")
@@ -124,12 +124,12 @@ struct ContentImport: AsyncParsableCommand {
         return bytes
     }
 
-    private func long(_ handle: SystemFile, _ limit: Int) throws -> [UInt8] {
-        var reader = WireReader(try take(handle, 4))
+    private func readLengthPrefixed(_ handle: SystemFile, _ limit: Int) throws -> [UInt8] {
+        var reader = WireReader(try readExactly(handle, 4))
         let count = Int(try reader.u32())
         guard count <= limit else {
             throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
         }
-        return try take(handle, count)
+        return try readExactly(handle, count)
     }
 }

@@ -16,20 +16,20 @@ struct ReleaseSigner {
     }
 
     let client: NodeClient
-    let keys: KeyFolder
+    let keys: KeyDirectory
     let root: RootDocument
-    let charter: Charter
+    let delegation: PublisherDelegation
     let schedule: ChannelSchedule
 
     /// Signs a release, together with a rollback to the files of its predecessor.
     func sign(_ release: Release, after predecessor: Release?) throws -> SignedRelease {
-        let signers = try keys.signingKeys("publish-\(charter.channel)-\(charter.epoch)-")
+        let signers = try keys.signingKeys("publish-\(delegation.channel)-\(delegation.epoch)-")
         let signed = SignedRelease(
-            release, charter: charter, mesh: root.meshID, signers: signers,
-            wayBack: predecessor.flatMap { rollback(from: release, to: $0) })
+            release, delegation: delegation, mesh: root.meshID, signers: signers,
+            presignedRollback: predecessor.flatMap { rollback(from: release, to: $0) })
         do { _ = try SignedRelease(decoding: signed.encoded, root: root) } catch {
             throw Failure(
-                "cannot sign for channel '\(charter.channel)': \(error); copy its keys (publish-\(charter.channel)-\(charter.epoch)-*.key) into \(keys.path)"
+                "cannot sign for channel '\(delegation.channel)': \(error); copy its keys (publish-\(delegation.channel)-\(delegation.epoch)-*.key) into \(keys.path)"
             )
         }
         return signed
@@ -39,22 +39,23 @@ struct ReleaseSigner {
     func predecessor(of release: Release) async throws -> Release? {
         guard let view = schedule.predecessor(ofTime: release.activateAt, for: release.audience)
         else { return nil }
-        return try await Publication.release(view.release, of: charter.channel, client, root: root)
+        return try await Publication.release(
+            view.release, of: delegation.channel, client, root: root)
     }
 
     private func rollback(from release: Release, to old: Release) -> Release? {
         guard old.manifest != release.manifest else { return nil }
-        var back = old
-        back.rollbackOf = old.number.version
-        back.number = ReleaseNumber(
+        var result = old
+        result.rollbackOf = old.number.version
+        result.number = ReleaseNumber(
             epoch: release.number.epoch, version: release.number.version + 1)
-        back.audience = release.audience
-        back.created = Publication.now
-        back.message = "back to \(old.number)"
+        result.audience = release.audience
+        result.created = Publication.now
+        result.message = "back to \(old.number)"
         // A rollback must not reveal scheduled files early.
-        if old.activateAt <= schedule.now { back.activateAt = "" }
-        back.stages = []
-        return back
+        if old.activateAt <= schedule.now { result.activateAt = "" }
+        result.stages = []
+        return result
     }
 
     /// Signs scheduled releases again to follow a new one, and has the server reserve their files.
@@ -64,7 +65,7 @@ struct ReleaseSigner {
         var previous = new
         for view in scheduled {
             var release = try await Publication.release(
-                view.release, of: charter.channel, client, root: root)
+                view.release, of: delegation.channel, client, root: root)
             guard view.isHere, let manifest = try await client.manifest("\(release.manifest)")
             else {
                 throw Failure(
@@ -73,7 +74,7 @@ struct ReleaseSigner {
             }
             let original = release.number
             release.number = try keys.nextRelease(
-                of: charter.channel, charter, after: previous.number)
+                of: delegation.channel, delegation, after: previous.number)
             let signed = try sign(release, after: previous)
             _ = try await Publication.begin(client, signed: signed.encoded, manifest: manifest)
             reissues.append(Reissue(original: original, signed: signed))
@@ -95,7 +96,7 @@ struct ReleaseSigner {
                 )
             }
             let release = reissue.signed.release
-            Console.complain(
+            Console.report(
                 "kept release \(reissue.original) as \(release.number), scheduled for \(release.activateAt); its files are unchanged"
             )
         }

@@ -11,12 +11,12 @@ struct ApprovalLog {
     /// One line for each approval: the hashes of the ticket and of the approval, in hexadecimal.
     private static let file: String = "approvals"
 
-    let folder: KeyFolder
+    let folder: KeyDirectory
 
     func record(_ certificate: Certificate) throws {
         guard let approval = certificate.approval else { return }
-        let ticket: Digest = Honours.name(of: certificate.ticket.body, for: .ticket)
-        let line: String = "\(ticket) \(Honours.name(of: approval.body, for: .approval))\n"
+        let ticket: Digest = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
+        let line: String = "\(ticket) \(Allowlist.entry(of: approval.body, for: .approval))\n"
         try folder.write(try contents() + line.utf8, Self.file)
     }
 

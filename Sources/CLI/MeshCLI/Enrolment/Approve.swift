@@ -29,7 +29,7 @@ struct Approve: AsyncParsableCommand {
     var fingerprint: String?
     @OptionGroup var keys: KeysOption
 
-    struct Line: Encodable {
+    struct JSONRow: Encodable {
         let site: String
         let node: String
         let role: String
@@ -39,7 +39,7 @@ struct Approve: AsyncParsableCommand {
     }
 
     /// A server that awaits approval, and whose certificate this command has verified.
-    private struct Box {
+    private struct PendingServer {
         let certificate: Certificate
         let remote: String
         let lastHeard: Double
@@ -47,58 +47,62 @@ struct Approve: AsyncParsableCommand {
 
     func run() async throws {
         try Sodium.start()
-        let folder: KeyFolder = try keys.folder(for: connection)
+        let folder: KeyDirectory = try keys.folder(for: connection)
         var client: NodeClient = try connection.client()
         // An approval takes effect even while another shard is down.
         if fingerprint != nil { client = client.acceptingPartial }
         let root = try folder.root()
         // The connected server is not trusted, so certificates that fail verification are ignored.
-        let boxes = try await client.enrolments().waiting.compactMap { view -> Box? in
+        let pending = try await client.enrolments().waiting.compactMap { view -> PendingServer? in
             guard let bytes = Hex.decode(view.certificate),
-                let card = try? Certificate(decoding: bytes, root: root, mayLack: .approval),
-                !card.isApproved
+                let certificate = try? Certificate(decoding: bytes, root: root, waiving: .approval),
+                !certificate.isApproved
             else { return nil }
-            return Box(certificate: card, remote: view.remote, lastHeard: view.lastHeardSeconds)
+            return PendingServer(
+                certificate: certificate, remote: view.remote, lastHeard: view.lastHeardSeconds)
         }
-        guard let fingerprint else { return try list(boxes) }
-        guard let box = boxes.first(where: { $0.certificate.fingerprint.matches(fingerprint) })
+        guard let fingerprint else { return try list(pending) }
+        guard let server = pending.first(where: { $0.certificate.fingerprint.matches(fingerprint) })
         else {
             throw Failure(
-                "no pending server has that fingerprint (pending: \(boxes.count)); nothing was done. The new server retries every 30 seconds, so try again. If copies of its ticket fill the pending list, cancel the ticket and create another",
+                "no pending server has that fingerprint (pending: \(pending.count)); nothing was done. The new server retries every 30 seconds, so try again. If copies of its ticket fill the pending list, cancel the ticket and create another",
                 code: 4)
         }
-        let card = box.certificate
-        Console.show(card)
-        Console.line("address:   \(box.remote)")
-        let rivals = Self.rivals(of: card, among: boxes)
-        if rivals > 0 {
+        let certificate = server.certificate
+        Console.show(certificate)
+        Console.line("address:   \(server.remote)")
+        let copies = Self.ticketCopies(of: certificate, among: pending)
+        if copies > 0 {
             Console.line(
-                "! other servers pending with a copy of this ticket: \(rivals). The ticket has leaked, but they cannot join without approval"
+                "! other servers pending with a copy of this ticket: \(copies). The ticket has leaked, but they cannot join without approval"
             )
         }
-        let approved = card.approved(by: try folder.enrolKey(of: root), in: root.meshID)
+        let approved = certificate.approved(by: try folder.enrolKey(of: root), in: root.meshID)
         _ = try await client.approve(approved.encoded)
-        Console.complain("\(card.ticket.site)/\(card.ticket.node) is approved")
+        Console.report("\(certificate.ticket.site)/\(certificate.ticket.node) is approved")
         do { try ApprovalLog(folder: folder).record(approved) } catch {
-            Console.complain(
+            Console.report(
                 "! cannot record the approval in \(folder.path) (\(Failure(of: error)?.message ?? "\(error)")); let the server reach the centre before you rotate the enrol key"
             )
         }
     }
 
-    private static func rivals(of card: Certificate, among boxes: [Box]) -> Int {
-        boxes.count {
-            $0.certificate.ticket.serial == card.ticket.serial && $0.certificate.node != card.node
+    private static func ticketCopies(of certificate: Certificate, among pending: [PendingServer])
+        -> Int
+    {
+        pending.count {
+            $0.certificate.ticket.serial == certificate.ticket.serial
+                && $0.certificate.node != certificate.node
         }
     }
 
-    private func list(_ boxes: [Box]) throws {
-        let lines = boxes.map { box in
-            let ticket = box.certificate.ticket
-            return Line(
+    private func list(_ pending: [PendingServer]) throws {
+        let lines = pending.map { server in
+            let ticket = server.certificate.ticket
+            return JSONRow(
                 site: ticket.site, node: ticket.node, role: ticket.isCentral ? "central" : "edge",
-                remote: box.remote, lastHeardSeconds: box.lastHeard,
-                sameTicket: Self.rivals(of: box.certificate, among: boxes))
+                remote: server.remote, lastHeardSeconds: server.lastHeard,
+                sameTicket: Self.ticketCopies(of: server.certificate, among: pending))
         }
         switch output.output {
         case .name: for line in lines { Console.line("\(line.site)/\(line.node)") }

@@ -19,11 +19,11 @@ struct EnrolmentEntry {
 
     /// A server is trusted if the directory issued its ticket, or an earlier rotation kept it.
     init(_ certificate: Certificate, recorded: Set<Digest>, root: RootDocument) {
-        let document: Digest = Honours.name(of: certificate.ticket.body, for: .ticket)
+        let document: Digest = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
         id = certificate.node.description
         ticket = IssuedTicket(certificate.ticket)
         isRecorded = recorded.contains(document)
-        isTrusted = certificate.stands && (isRecorded || root.honours.contains(document))
+        isTrusted = certificate.isTrusted && (isRecorded || root.allowlist.contains(document))
     }
 
     /// An unused ticket may have been stolen with the keys, so only a rotation can vouch for it.
@@ -31,26 +31,28 @@ struct EnrolmentEntry {
         id = ticket.name
         self.ticket = ticket
         isRecorded = true
-        isTrusted = ticket.document.map(root.honours.contains) ?? false
+        isTrusted = ticket.document.map(root.allowlist.contains) ?? false
     }
 
     /// Finds the untrusted enrolments that the values of `--include` refer to.
-    static func identifiers(of words: [String], among all: [EnrolmentEntry]) throws -> Set<String> {
+    static func identifiers(of selectors: [String], among all: [EnrolmentEntry]) throws -> Set<
+        String
+    > {
         var chosen: Set<String> = []
         let byName: [String: [EnrolmentEntry]] = Dictionary(grouping: all, by: \.name)
         let byPrefix: [Substring: [EnrolmentEntry]] = Dictionary(grouping: all) { $0.id.prefix(8) }
-        for word in words {
+        for selector in selectors {
             let matches: [EnrolmentEntry] =
-                byName[word, default: []]
-                + byPrefix[word.prefix(8), default: []].filter { $0.id.hasPrefix(word) }
+                byName[selector, default: []]
+                + byPrefix[selector.prefix(8), default: []].filter { $0.id.hasPrefix(selector) }
             guard !matches.isEmpty else {
-                throw Failure("--include: no server or ticket is called '\(word)'")
+                throw Failure("--include: no server or ticket is called '\(selector)'")
             }
             let untrusted: Set<String> = Set(matches.filter { !$0.isTrusted }.map(\.id))
             guard untrusted.count <= 1 else {
                 let names: String = untrusted.sorted().map { $0.prefix(8) }.joined(separator: ", ")
                 throw Failure(
-                    "--include: several servers or tickets are called '\(word)'; give one of \(names)"
+                    "--include: several servers or tickets are called '\(selector)'; give one of \(names)"
                 )
             }
             chosen.formUnion(untrusted)

@@ -103,7 +103,7 @@ struct FleetTable {
         let order = TicketOrder(
             site: row["site"] ?? "", node: row["node"] ?? "", isCentral: try isYes("central"),
             groups: words("groups"), seeds: words("seeds"), needsApproval: try isYes("approval"))
-        if let fault = order.fault { throw TableError("\(fault)", line: line) }
+        if let fault = order.problem { throw TableError("\(fault)", line: line) }
         let name = "\(order.site)/\(order.node)"
         if let first = lines.updateValue(line, forKey: name) {
             throw TableError("\(name) is already listed on line \(first)", line: line)

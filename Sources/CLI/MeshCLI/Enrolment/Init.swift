@@ -35,18 +35,18 @@ struct Init: ParsableCommand {
             throw ValidationError(
                 "invalid mesh name '\(name)': use letters, digits, '.', '_' and '-'")
         }
-        if let fault = order.fault { throw ValidationError(fault) }
+        if let fault = order.problem { throw ValidationError(fault) }
     }
 
     func run() throws {
         let environment: [String: String] = ProcessInfo.processInfo.environment
-        let folder = KeyFolder(keys ?? environment["MESH_KEYS"] ?? "keys")
+        let folder = KeyDirectory(keys ?? environment["MESH_KEYS"] ?? "keys")
         let directory = DataDirectory(data ?? environment["MESH_DATA"] ?? Target.installedData)
         try prepare(directory, keys: folder)
         let isEncrypted: Bool = noPassphrase ? false : try Passphrase.choose()
         let root: RootDocument = try folder.create(mesh: name, roots: 3, threshold: 2)
         _ = try directory.join(try folder.makeTickets([order])[0])
-        let isService: Bool = try Join.leaveToOwner(directory.path)
+        let isService: Bool = try Join.chownToOwner(directory.path)
         Console.line("Created the mesh '\(name)' (\(root.meshID)) and its server \(site)/\(node).")
         advise(keys: folder.path, isEncrypted: isEncrypted)
         guard isService, !noStart, FileManager.default.fileExists(atPath: "/run/systemd/system")
@@ -60,7 +60,7 @@ struct Init: ParsableCommand {
     }
 
     /// Fails before any key exists, so that the command can simply be run again.
-    private func prepare(_ directory: DataDirectory, keys: KeyFolder) throws {
+    private func prepare(_ directory: DataDirectory, keys: KeyDirectory) throws {
         guard !directory.isJoined, !FileManager.default.fileExists(atPath: directory.database)
         else {
             throw Failure("\(directory.path) already belongs to a server; nothing was changed")

@@ -41,7 +41,8 @@ struct Join: ParsableCommand {
         if ticket == "-" {
             bytes = try SystemFile.standardInput.read()
         } else {
-            do { bytes = try DataDirectory.readSecret(ticket, isBrought: true) } catch let error
+            do { bytes = try DataDirectory.readSecret(ticket, isUserSupplied: true) } catch let
+                error
                 as DirectoryError
             {
                 throw Failure("\(error)")
@@ -51,22 +52,22 @@ struct Join: ParsableCommand {
         do { file = try TicketFile(text: String(decoding: bytes, as: UTF8.self)) } catch {
             throw Failure("\(ticket): \(error)")
         }
-        let certificate = try useUp {
+        let certificate = try consumeTicket {
             let directory = DataDirectory(directory)
-            do { return try directory.join(file, isSealed: sealed) } catch let error
+            do { return try directory.join(file, isEncrypted: sealed) } catch let error
                 as DirectoryError
             {
                 throw Failure("\(error)")
             }
         }
-        let isService = try Self.leaveToOwner(directory)
+        let isService = try Self.chownToOwner(directory)
         let start = isService ? "systemctl start holdfast" : "meshd --data \(directory)"
         Console.line(
             "\(certificate.ticket.node) joined '\(file.root.name)' at \(certificate.ticket.site); run: \(start)"
         )
         if !certificate.isApproved {
             Console.line("fingerprint: \(certificate.fingerprint)")
-            Console.complain(
+            Console.report(
                 "this server needs approval: give the fingerprint to the operator, who runs 'meshctl approve'"
             )
         }
@@ -77,15 +78,15 @@ extension Join {
     /// When run as root, gives the new files to the directory's owner, who runs the server.
     ///
     /// - Returns: whether it is the data directory of the packaged systemd service.
-    static func leaveToOwner(_ directory: String) throws -> Bool {
+    static func chownToOwner(_ directory: String) throws -> Bool {
         // Working through one descriptor prevents anybody from swapping the directory meanwhile.
         let folder = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         defer { close(folder) }
         var owner = stat()
         guard geteuid() == 0, fstat(folder, &owner) == 0, owner.st_uid != 0 else { return false }
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
-            let given = fchownat(folder, name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW)
-            guard given == 0 else {
+            let status = fchownat(folder, name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW)
+            guard status == 0 else {
                 throw Failure(
                     "cannot change the owner of \(directory)/\(name) to the directory's owner: \(String(cString: strerror(errno)))"
                 )
@@ -97,22 +98,24 @@ extension Join {
 
     /// Runs `join` and deletes the ticket file. A ticket that cannot be deleted is refused, because
     /// whoever found it could join under the same name.
-    private func useUp(_ join: () throws -> Certificate) throws -> Certificate {
+    private func consumeTicket(_ join: () throws -> Certificate) throws -> Certificate {
         if ticket == "-" { return try join() }
-        let aside = ticket + ".used"
-        guard rename(ticket, aside) == 0 else {
+        let usedPath = ticket + ".used"
+        guard rename(ticket, usedPath) == 0 else {
             throw Failure(
                 "cannot delete the ticket \(ticket) (\(String(cString: strerror(errno)))), so someone else could reuse it; move it to a writable directory, or pass it on standard input"
             )
         }
         let certificate: Certificate
         do { certificate = try join() } catch {
-            if rename(aside, ticket) != 0 { Console.complain("the ticket was moved to \(aside)") }
+            if rename(usedPath, ticket) != 0 {
+                Console.report("the ticket was moved to \(usedPath)")
+            }
             throw error
         }
-        guard unlink(aside) == 0 else {
+        guard unlink(usedPath) == 0 else {
             throw Failure(
-                "joined, but cannot delete \(aside); delete it yourself, because it can enrol another server"
+                "joined, but cannot delete \(usedPath); delete it yourself, because it can enrol another server"
             )
         }
         return certificate

@@ -8,7 +8,7 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-extension KeyFolder {
+extension KeyDirectory {
     /// Issues a ticket and writes it to a file. A later ticket for the same name supersedes it.
     ///
     /// - Parameter warns: whether to warn if the name already has a ticket.
@@ -16,11 +16,11 @@ extension KeyFolder {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
         let file = try makeTickets([order])[0]
         try DataDirectory.write(Array(file.text.utf8), to: out, mode: 0o600)
-        Console.complain(
+        Console.report(
             "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(out))"
         )
         guard let earlier, warns else { return }
-        Console.complain(
+        Console.report(
             "! a ticket for \(order.site)/\(order.node) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
         )
     }
@@ -35,7 +35,7 @@ extension KeyFolder {
         let files = try zip(orders, times).map { order, time in
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)
         }
-        try note(files.map { IssuedTicket($0.ticket) })
+        try recordIssued(files.map { IssuedTicket($0.ticket) })
         try TicketSeeds(folder: self).record(files)
         try TicketBodies(folder: self).record(files.map(\.ticket))
         return files
@@ -56,7 +56,7 @@ extension KeyFolder {
             last = time
         }
         if let first = times.first, first > now + 86_400_000 {
-            Console.complain(
+            Console.report(
                 "the previous ticket has a timestamp in the future; this ticket gets a later one so that it takes precedence"
             )
         }

@@ -36,7 +36,7 @@ struct Leave: AsyncParsableCommand {
         let client: NodeClient = try connection.client()
         if !force { try await confirmLossOfDiscards(client) }
         let view = try await client.leave(force: force)
-        Console.complain(
+        Console.report(
             view.heir.map { heir in
                 let verb = heir.contains(",") ? "hold" : "holds"
                 return "left the mesh; \(heir) \(verb) all records of this server"
@@ -53,7 +53,7 @@ struct Leave: AsyncParsableCommand {
         } catch let problem as Problem {
             // Version 0.3.0 has no such route, and keeps no discarded records.
             if problem.status != 404 {
-                Console.complain("warning: cannot check for discarded records: \(problem.detail)")
+                Console.report("warning: cannot check for discarded records: \(problem.detail)")
             }
             return
         }
@@ -62,10 +62,10 @@ struct Leave: AsyncParsableCommand {
         let kept: [String] = open.filter { $0.reporters.contains("\(own.site)/\(own.node)") }.map(
             \.id)
         if kept.isEmpty { return }
-        Console.complain(
+        Console.report(
             "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
         )
         guard isatty(STDIN_FILENO) == 1 else { return }
-        try Console.demand(own.node, given: nil, to: "leave without them")
+        try Console.confirm(own.node, given: nil, to: "leave without them")
     }
 }

@@ -51,18 +51,18 @@ struct MeshCommand: ParsableCommand {
         }
 
         func run() throws {
-            let folder = KeyFolder(directory)
+            let folder = KeyDirectory(directory)
             guard try folder.isEmpty else {
                 throw Failure("\(directory) is not empty; give a new directory for the keys")
             }
-            let isSealed = noPassphrase ? false : try Passphrase.choose()
+            let isEncrypted = noPassphrase ? false : try Passphrase.choose()
             let root = try folder.create(mesh: name, roots: roots, threshold: UInt8(threshold))
             Console.line("\(root.meshID)")
-            Console.complain(
+            Console.report(
                 "wrote the keys to \(directory); move root-*.key offline, because they are not needed to enrol or revoke servers"
             )
-            if !isSealed {
-                Console.complain(
+            if !isEncrypted {
+                Console.report(
                     "the keys have no passphrase: anyone who copies \(directory) can enrol and revoke servers"
                 )
             }

@@ -38,7 +38,7 @@ struct Migrate: AsyncParsableCommand {
             }
             do { try await convert(migration) } catch {
                 do { try await asOwner(of: directory) { try migration.cleanUp() } } catch {
-                    Console.complain("cannot remove the unfinished copy: \(error)")
+                    Console.report("cannot remove the unfinished copy: \(error)")
                 }
                 throw error
             }
@@ -57,13 +57,13 @@ struct Migrate: AsyncParsableCommand {
         let signers = Schema4Migration.Keys(
             root: root, enrol: try folder.enrolKey(of: root), revoke: try folder.revokeKey().key)
         let report = try await asOwner(of: directory) { try await migration.prepare(keys: signers) }
-        for problem in report.invalid { Console.complain(problem) }
+        for problem in report.invalid { Console.report(problem) }
         guard report.invalid.isEmpty || skipInvalid else {
             throw Failure("nothing was converted; use --skip-invalid to convert the rest")
         }
         // Key rotation discards servers, with their records, unless the folder lists their tickets.
         let listed = Set(try folder.issuedTickets().map(\.serial))
-        try folder.note(
+        try folder.recordIssued(
             report.tickets.filter { !listed.contains($0.serial) }.map { IssuedTicket($0) })
         try await asOwner(of: directory) { try migration.commit() }
         Console.line(

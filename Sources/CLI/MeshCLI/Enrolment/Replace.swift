@@ -51,25 +51,26 @@ struct Replace: AsyncParsableCommand {
             ? try TicketSeeds(folder: folder).inherited(from: known, fleet: fleet) : seed
         if !seeds.isEmpty { Console.line("seeds:     \(seeds.joined(separator: ", "))") }
         if seeds.isEmpty, !known.isCentral {
-            Console.complain(
+            Console.report(
                 "! no seeds are known for this server; give --seed to reach the centre")
         }
         var order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,
             seeds: seeds, needsApproval: known.needsApproval)
         if let role = known.partition { order.partition = (known.servedRange ?? .all, role) }
-        if let fault = order.fault { throw ValidationError(fault) }
+        if let fault = order.problem { throw ValidationError(fault) }
         // A script needs no confirmation if the command line describes the ticket completely,
         // because the server then cannot add permissions to it.
         let isExplicit =
             old == "\(known.site)/\(known.node)" && !known.isCentral && known.groups.isEmpty
-        try Console.demand(
+        try Console.confirm(
             known.node, given: confirm, to: "create the ticket", allowsNoInput: isExplicit)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
         try folder.makeTicket(order, to: out)
     }
 
-    private func showOldTicket(in folder: KeyFolder, _ client: NodeClient) async throws -> Ticket {
+    private func showOldTicket(in folder: KeyDirectory, _ client: NodeClient) async throws -> Ticket
+    {
         switch try await ServerLookup(folder: folder, client: client).find(old) {
         case .known(let certificate, _):
             Console.line("The new ticket will replace:")

@@ -14,7 +14,7 @@ struct ServerLookup {
         case unseen([IssuedTicket])
     }
 
-    let folder: KeyFolder
+    let folder: KeyDirectory
     let client: NodeClient
 
     /// - Parameter subject: NAME, SITE/NAME, a node ID or the name of a ticket.

@@ -41,7 +41,7 @@ struct SimilarNames {
 
 extension SimilarNames {
     /// Compares the names of new tickets with each other, and with those issued from `folder`.
-    static func warn(of orders: [TicketOrder], folder: KeyFolder?) throws {
+    static func warn(of orders: [TicketOrder], folder: KeyDirectory?) throws {
         var names: SimilarNames = SimilarNames()
         if let folder {
             let bodies: [[UInt8]: Ticket] = try TicketBodies(folder: folder).bySerial()
@@ -53,7 +53,7 @@ extension SimilarNames {
         }
         for order in orders {
             for warning in names.add(site: order.site, node: order.node, groups: order.groups) {
-                Console.complain("warning: \(warning)")
+                Console.report("warning: \(warning)")
             }
         }
     }

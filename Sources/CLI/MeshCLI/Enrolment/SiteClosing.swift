@@ -29,13 +29,13 @@ extension SiteCommand {
         var confirm: String?
 
         /// A server to revoke, with the cutoffs up to which its logs remain valid.
-        private struct Closing {
+        private struct PlannedRevocation {
             let name: String
-            let seconds: Double?
-            let cuts: [Revocation.Cut]
+            let unreachableSeconds: Double?
+            let cutoffs: [Revocation.Cutoff]
             let certificates: [Certificate]
 
-            var records: UInt64 { Console.sum(cuts.map(\.through)) }
+            var records: UInt64 { Console.saturatingSum(cutoffs.map(\.through)) }
         }
 
         private var signer: RevocationSigner {
@@ -49,39 +49,39 @@ extension SiteCommand {
         func run() async throws {
             try Sodium.start()
             let client = try connection.client()
-            var all = try await closings(client)
+            var all = try await planRevocations(client)
             while !all.isEmpty {
-                for one in all {
+                for server in all {
                     Console.line(
-                        "\(one.name): unreachable for \(Console.age(one.seconds)); records kept: \(one.records)"
+                        "\(server.name): unreachable for \(Console.age(server.unreachableSeconds)); records kept: \(server.records)"
                     )
                 }
                 Console.line(
                     "! any writes that these servers accepted since then will be discarded")
-                try Console.demand(site, given: confirm, to: "close it")
+                try Console.confirm(site, given: confirm, to: "close it")
                 // The site may have reconnected while the prompt was waiting.
-                let now = try await closings(client)
-                if now.map(\.cuts) == all.map(\.cuts) { break }
+                let latest = try await planRevocations(client)
+                if latest.map(\.cutoffs) == all.map(\.cutoffs) { break }
                 guard confirm == nil else {
                     throw Failure(
                         "new records from \(site) have just arrived, so the site may be back; nothing was done"
                     )
                 }
                 Console.line("The server's state changed while waiting for confirmation:")
-                all = now
+                all = latest
             }
-            for one in all {
-                let documents = try signer.sign(one.cuts, of: one.certificates)
-                _ = try await signer.bring(documents, of: one.name, to: client)
+            for server in all {
+                let documents = try signer.sign(server.cutoffs, of: server.certificates)
+                _ = try await signer.submit(documents, of: server.name, to: client)
             }
             let names = all.map(\.name).joined(separator: ", ")
-            Console.complain(
+            Console.report(
                 "\(site) is closed: \(all.isEmpty ? "no server had to be" : names) revoked")
         }
 
         /// Plans the revocation of each server of the site, from the connected server's current
         /// state.
-        private func closings(_ client: NodeClient) async throws -> [Closing] {
+        private func planRevocations(_ client: NodeClient) async throws -> [PlannedRevocation] {
             let known = try await client.peers(site: site).peers.filter {
                 $0.site == site
             }
@@ -91,13 +91,13 @@ extension SiteCommand {
             }
             let servers = known.filter(\.state.isMember)
             if servers.isEmpty { return [] }
-            if let one = servers.first(where: { $0.state != .away }) {
+            if let server = servers.first(where: { $0.state != .away }) {
                 throw Failure(
-                    "\(site)/\(one.node) is still reachable; run 'meshctl leave' on it first, so that it hands off its data"
+                    "\(site)/\(server.node) is still reachable; run 'meshctl leave' on it first, so that it hands off its data"
                 )
             }
             _ = try signer.folder.revokeKey()
-            var all: [Closing] = []
+            var all: [PlannedRevocation] = []
             for server in servers {
                 let name = "\(site)/\(server.node)"
                 let (_, certificates) = try await signer.folder.certificates(
@@ -108,11 +108,11 @@ extension SiteCommand {
                         "the connected server does not replicate every scope that \(name) can write; run this against a central server (--url)"
                     )
                 }
-                let cuts = try signer.cuts(of: plan)
-                try signer.refuseEmpty(cuts, of: name)
+                let cutoffs = try signer.cutoffs(of: plan)
+                try signer.refuseEmpty(cutoffs, of: name)
                 all.append(
-                    Closing(
-                        name: name, seconds: server.stateSeconds, cuts: cuts,
+                    PlannedRevocation(
+                        name: name, unreachableSeconds: server.stateSeconds, cutoffs: cutoffs,
                         certificates: certificates))
             }
             return all

@@ -42,7 +42,7 @@ struct TicketBatch: ParsableCommand {
         }
         let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
         guard !missing.isEmpty else {
-            return Console.complain("all \(orders.count) tickets already exist in \(outDir)")
+            return Console.report("all \(orders.count) tickets already exist in \(outDir)")
         }
         for site in Set(missing.map(\.site)) {
             try FileManager.default.createDirectory(
@@ -53,7 +53,7 @@ struct TicketBatch: ParsableCommand {
             try DataDirectory.write(Array(ticket.text.utf8), to: path(of: order), mode: 0o600)
         }
         let others = orders.count - missing.count
-        Console.complain(
+        Console.report(
             "tickets written to \(outDir): \(missing.count)"
                 + (others > 0 ? "; already present: \(others)" : ""))
     }

@@ -11,7 +11,7 @@ struct TicketBodies {
     /// Each line is the signed body of one ticket, in hexadecimal.
     private static let file: String = "ticket-bodies"
 
-    let folder: KeyFolder
+    let folder: KeyDirectory
 
     func record(_ tickets: [Ticket]) throws {
         let added: String = tickets.map { Hex.encode($0.body) + "\n" }.joined()

@@ -9,7 +9,7 @@ struct TicketSeeds {
     /// One line for each ticket: its serial in hexadecimal, then its seeds.
     private static let file = "ticket-seeds"
 
-    let folder: KeyFolder
+    let folder: KeyDirectory
 
     func record(_ tickets: [TicketFile]) throws {
         let added = tickets.filter { !$0.seeds.isEmpty }.map {

@@ -49,7 +49,7 @@ struct TicketCommand: AsyncParsableCommand {
         }
 
         func validate() throws {
-            if let fault = order.fault { throw ValidationError(fault) }
+            if let fault = order.problem { throw ValidationError(fault) }
         }
 
         func run() throws { try keys.folder().makeTicket(order, to: out, warns: true) }
@@ -77,14 +77,14 @@ struct TicketCommand: AsyncParsableCommand {
             let tickets = try await IssuedTickets(keys.folder(for: connection), connection.client())
             let shown = tickets.all.filter { !unused || tickets.state(of: $0) == .unused }
             switch output.output {
-            case .name: for one in shown { Console.line(one.name) }
-            case .json: try Console.json(shown.map { tickets.line($0) })
-            case .ndjson: for one in shown { try Console.json(tickets.line(one)) }
+            case .name: for ticket in shown { Console.line(ticket.name) }
+            case .json: try Console.json(shown.map { tickets.jsonRow($0) })
+            case .ndjson: for ticket in shown { try Console.json(tickets.jsonRow(ticket)) }
             case .table, .wide:
-                let rows = shown.map { one in
+                let rows = shown.map { ticket in
                     [
-                        one.name, "\(one.site)/\(one.node)", Console.date(one.created),
-                        tickets.state(of: one).text,
+                        ticket.name, "\(ticket.site)/\(ticket.node)", Console.date(ticket.created),
+                        tickets.state(of: ticket).text,
                     ]
                 }
                 output.table(["TICKET", "SERVER", "MADE", "STATE"], rows)
@@ -127,38 +127,38 @@ struct TicketCommand: AsyncParsableCommand {
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let issued = try await IssuedTickets(folder, client)
             let chosen = try olderThan.map { issued.unused(olderThan: $0) } ?? named(issued)
-            for one in chosen {
-                let server = "\(one.site)/\(one.node)"
-                Console.line("\(one.name)  \(server), created \(Console.date(one.created))")
+            for ticket in chosen {
+                let server = "\(ticket.site)/\(ticket.node)"
+                Console.line("\(ticket.name)  \(server), created \(Console.date(ticket.created))")
             }
-            guard !chosen.isEmpty else { return Console.complain("no tickets to cancel") }
+            guard !chosen.isEmpty else { return Console.report("no tickets to cancel") }
             Console.line(
                 "! any server that joined with one of these tickets but has not yet connected will be removed"
             )
             if !yes {
-                try Console.demand(
+                try Console.confirm(
                     "cancel", given: nil, to: "cancel the listed tickets (\(chosen.count))")
             }
             for revocation in try folder.cancel(chosen, reason: "unused tickets cancelled") {
                 _ = try await client.revoke(revocation.encoded)
             }
-            Console.complain("tickets cancelled: \(chosen.count)")
+            Console.report("tickets cancelled: \(chosen.count)")
         }
 
         private func named(_ issued: IssuedTickets) throws -> [IssuedTicket] {
             try Set(tickets).sorted().map { name in
                 let found = issued.all.filter { $0.name == name }
-                guard let one = found.first else {
+                guard let ticket = found.first else {
                     throw Failure(
                         "no ticket '\(name)' was issued from \(try keys.folder(for: connection).path) (run: meshctl ticket list)",
                         code: 4)
                 }
-                switch issued.state(of: one) {
-                case .unused: return one
+                switch issued.state(of: ticket) {
+                case .unused: return ticket
                 case .cancelled: throw Failure("ticket '\(name)' is already cancelled")
                 case .used(let node):
                     throw Failure(
-                        "ticket '\(name)' was used by \(one.site)/\(one.node) (\(node)); to remove that server, run 'meshctl revoke'"
+                        "ticket '\(name)' was used by \(ticket.site)/\(ticket.node) (\(node)); to remove that server, run 'meshctl revoke'"
                     )
                 }
             }
@@ -181,7 +181,7 @@ struct IssuedTickets {
         }
     }
 
-    struct Line: Encodable {
+    struct JSONRow: Encodable {
         let ticket: String
         let site: String
         let node: String
@@ -195,7 +195,7 @@ struct IssuedTickets {
 
     /// Fetches certificates and revocations, and ignores those that fail verification against the
     /// directory's root document.
-    init(_ folder: KeyFolder, _ client: NodeClient) async throws {
+    init(_ folder: KeyDirectory, _ client: NodeClient) async throws {
         try Sodium.start()
         let root = try folder.root()
         all = try folder.issuedTickets()
@@ -205,15 +205,15 @@ struct IssuedTickets {
             else { continue }
             users[certificate.ticket.serial] = String(certificate.node.description.prefix(8))
         }
-        for one in try await client.revocations().revocations {
-            guard let bytes = Hex.decode(one.document),
+        for view in try await client.revocations().revocations {
+            guard let bytes = Hex.decode(view.document),
                 let revocation = try? Revocation(decoding: bytes, root: root)
             else { continue }
             cancelled.formUnion(revocation.serials)
         }
         let unknown: Int = Set(users.keys).subtracting(all.map(\.serial)).count
         if unknown > 0 {
-            Console.complain(
+            Console.report(
                 "! \(folder.path) lacks the tickets of \(Console.count(unknown, "server")), which another copy of the keys has issued (run: meshctl keys refresh)"
             )
         }
@@ -224,39 +224,39 @@ struct IssuedTickets {
         return users[ticket.serial].map { .used(by: $0) } ?? .unused
     }
 
-    func line(_ ticket: IssuedTicket) -> Line {
-        Line(
+    func jsonRow(_ ticket: IssuedTicket) -> JSONRow {
+        JSONRow(
             ticket: ticket.name, site: ticket.site, node: ticket.node, createdMs: ticket.created,
             state: state(of: ticket).text)
     }
 
     func unused(olderThan days: UInt64) -> [IssuedTicket] {
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        let (age, isOver) = days.multipliedReportingOverflow(by: 86_400_000)
-        guard !isOver, age <= now else { return [] }
+        let (age, overflows) = days.multipliedReportingOverflow(by: 86_400_000)
+        guard !overflows, age <= now else { return [] }
         return all.filter { state(of: $0) == .unused && $0.created < now - age }
     }
 }
 
-extension KeyFolder {
-    private static let noteOfTickets = "tickets"
+extension KeyDirectory {
+    private static let ticketsFile = "tickets"
 
     /// Appends to the list of issued tickets. Call it before the tickets are handed out.
-    func note(_ tickets: [IssuedTicket]) throws {
+    func recordIssued(_ tickets: [IssuedTicket]) throws {
         let lines = try issuedTickets() + tickets
         let text = lines.map { $0.line + "\n" }.joined()
-        try write(Array(text.utf8), Self.noteOfTickets)
+        try write(Array(text.utf8), Self.ticketsFile)
     }
 
     func issuedTickets() throws -> [IssuedTicket] {
-        guard FileManager.default.fileExists(atPath: "\(path)/\(Self.noteOfTickets)") else {
+        guard FileManager.default.fileExists(atPath: "\(path)/\(Self.ticketsFile)") else {
             return []
         }
-        let text = String(decoding: try read(Self.noteOfTickets), as: UTF8.self)
+        let text = String(decoding: try read(Self.ticketsFile), as: UTF8.self)
         return try text.split(separator: "\n").enumerated().map { index, line in
             guard let ticket = IssuedTicket(line: line) else {
                 throw Failure(
-                    "\(path)/\(Self.noteOfTickets):\(index + 1): malformed ticket entry; restore the file from a backup"
+                    "\(path)/\(Self.ticketsFile):\(index + 1): malformed ticket entry; restore the file from a backup"
                 )
             }
             return ticket
@@ -267,12 +267,12 @@ extension KeyFolder {
     func cancel(_ tickets: [IssuedTicket], reason: String) throws -> [Revocation] {
         let (key, mesh) = try revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        let most = Revocation.serialsMax
-        return stride(from: 0, to: tickets.count, by: most).map { start in
-            let some = tickets[start..<min(start + most, tickets.count)]
+        let batchSize = Revocation.serialsMax
+        return stride(from: 0, to: tickets.count, by: batchSize).map { start in
+            let batch = tickets[start..<min(start + batchSize, tickets.count)]
             return Revocation(
-                of: .zero, created: now, reason: reason, cuts: [],
-                serials: some.map(\.serial), key: key, mesh: mesh)
+                of: .zero, created: now, reason: reason, cutoffs: [],
+                serials: batch.map(\.serial), key: key, mesh: mesh)
         }
     }
 }

@@ -15,14 +15,14 @@ struct Ask: AsyncParsableCommand {
               meshctl ask shop1/a why orders
             """)
 
-    enum Question: String, CaseIterable, ExpressibleByArgument {
+    enum Topic: String, CaseIterable, ExpressibleByArgument {
         case status, why, discovery, logs
     }
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "The server's name, or SITE/NAME.") var server: String
-    @Argument(help: "What to show.") var question = Question.status
+    @Argument(help: "What to show.") var question = Topic.status
     @Argument(
         help: "The subject of 'why'. By default, the server on which you run this."
     )

@@ -34,7 +34,7 @@ struct BridgeCommand: AsyncParsableCommand {
             try await connection.client().forEachPage(of: namespace, prefix: prefix, site: site) {
                 for record in $0 {
                     guard let value = try? MeshJSON.decode(type, from: record.body) else {
-                        Console.complain("! \(record.key) is not a record of meshbridge")
+                        Console.report("! \(record.key) is not a record of meshbridge")
                         continue
                     }
                     values.append((value, record.writtenMs))

@@ -30,10 +30,10 @@ extension BridgeCommand {
             while .now < deadline {
                 try await Task.sleep(for: .milliseconds(250))
                 let reports = try await location.statuses().filter { $0.bridge == status.bridge }
-                guard let answer = request.outcome(in: reports, nowMs: BridgeCommand.nowMs) else {
+                guard let response = request.outcome(in: reports, nowMs: BridgeCommand.nowMs) else {
                     continue
                 }
-                if let refusal = answer.refusal {
+                if let refusal = response.refusal {
                     throw Failure("\(name) did not \(action): \(refusal)")
                 }
                 return Console.line("\(name) \(done)")

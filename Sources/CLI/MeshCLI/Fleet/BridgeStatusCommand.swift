@@ -30,7 +30,7 @@ extension BridgeCommand {
                     output.table(
                         ConnectorRow.header, all.map(\.cells),
                         optional: ["DIRECTION", "TYPE", "UPDATED", "LAG-TIME"])
-                    for note in all.flatMap(\.notes) { Console.complain(note) }
+                    for note in all.flatMap(\.notes) { Console.report(note) }
                 }
                 return all.allSatisfy(\.problems.isEmpty) ? .success : ExitCode(2)
             }

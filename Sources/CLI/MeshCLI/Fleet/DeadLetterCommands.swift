@@ -82,7 +82,7 @@ extension BridgeCommand {
             let statuses = try await location.records(keys.status, as: ConnectorStatus.self)
             let states = statuses.filter { $0.name == name.connector }.map(\.state)
             if states.allSatisfy({ $0 == .stopped || ($0 == .standby && action == .replay) }) {
-                Console.complain("\(name.connector) is not active; the request waits until it is")
+                Console.report("\(name.connector) is not active; the request waits until it is")
             }
         }
     }

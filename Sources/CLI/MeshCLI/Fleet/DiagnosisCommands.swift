@@ -86,10 +86,10 @@ struct Discovery: AsyncParsableCommand {
     }
 
     private static func table(_ view: DiscoveryView, _ output: Output) {
-        let interfaces = view.interfaces.map { one in
+        let interfaces = view.interfaces.map { entry in
             [
-                one.name, one.address, "\(one.sent)", "\(one.own)", "\(one.heard)",
-                Console.age(one.heardSeconds),
+                entry.name, entry.address, "\(entry.sent)", "\(entry.own)", "\(entry.heard)",
+                Console.age(entry.heardSeconds),
             ]
         }
         output.table(
@@ -97,11 +97,11 @@ struct Discovery: AsyncParsableCommand {
             interfaces)
         if !view.addresses.isEmpty {
             Console.line()
-            let rows = view.addresses.map { one in
+            let rows = view.addresses.map { entry in
                 [
-                    one.rung.rawValue, one.address, one.node ?? "-", "\(one.dials)",
-                    "\(one.failures)",
-                    one.error ?? "-",
+                    entry.rung.rawValue, entry.address, entry.node ?? "-", "\(entry.dials)",
+                    "\(entry.failures)",
+                    entry.error ?? "-",
                 ]
             }
             output.table(

@@ -47,16 +47,17 @@ struct Sites: AsyncParsableCommand {
             }
             switch output.output {
             case .json: try Console.json(view)
-            case .ndjson: for one in view.sites { try Console.json(one) }
-            case .name: for one in view.sites { Console.line(one.site) }
+            case .ndjson: for entry in view.sites { try Console.json(entry) }
+            case .name: for entry in view.sites { Console.line(entry.site) }
             case .table, .wide: show(view)
             }
-            return view.sites.allSatisfy(\.isWell) && view.missing == nil ? .success : ExitCode(2)
+            return view.sites.allSatisfy(\.isHealthy) && view.missing == nil
+                ? .success : ExitCode(2)
         }
     }
 
     private func show(_ view: SitesView) {
-        let shown = view.sites.filter { all || !$0.isWell }
+        let shown = view.sites.filter { all || !$0.isHealthy }
         if !shown.isEmpty, Console.isTerminal {
             showOnTerminal(shown)
         } else if !shown.isEmpty {
@@ -74,8 +75,8 @@ struct Sites: AsyncParsableCommand {
                 ["SITE", "STATE", "SINCE", "SERVERS-UP", "BEHIND", "UNSENT", "VERSION", "PROBLEM"],
                 rows)
         }
-        let well = view.sites.count(where: \.isWell)
-        if !all { Console.line(Console.healthy(sites: well)) }
+        let healthyCount = view.sites.count(where: \.isHealthy)
+        if !all { Console.line(Console.healthy(sites: healthyCount)) }
         let trouble: [SiteView.Trouble] = Console.isTerminal ? shown.flatMap(\.trouble) : []
         let gaps: [String] = (view.missing ?? []).map { "some sites are not shown: \($0.message)" }
         Console.problems(trouble.map(\.line) + gaps, issues: trouble.compactMap(\.issue))
@@ -101,7 +102,7 @@ struct Sites: AsyncParsableCommand {
         let peers = try await client.peers(site: site.site).peers
         PeerTable(peers: peers, output: output)
             .show(problems: site.trouble.map(\.line), issues: site.trouble.compactMap(\.issue))
-        return site.isWell ? .success : ExitCode(2)
+        return site.isHealthy ? .success : ExitCode(2)
     }
 }
 
@@ -142,7 +143,7 @@ struct Check: AsyncParsableCommand {
 
     private func checkServer(_ client: NodeClient) async throws -> (Verdict, String) {
         let status = try await client.status()
-        let figures =
+        let perfData =
             "linked=\(status.linked) trouble=\(status.trouble.count) disk_free=\(status.diskFreeBytes)B"
             + (status.unsent.map {
                 " unsent=\($0) unsent_age=\(wholeSeconds(status.unsentSeconds))s"
@@ -151,16 +152,16 @@ struct Check: AsyncParsableCommand {
             // The client truncates a long reason, which the status may have in full.
             let reason: String = status.trouble.first { $0.hasPrefix(excerpt) } ?? excerpt
             return (
-                .critical, "\(status.site)/\(status.node): \(reason) | \(figures)"
+                .critical, "\(status.site)/\(status.node): \(reason) | \(perfData)"
             )
         }
         guard let first = status.trouble.first else {
-            return (.ok, "\(status.site)/\(status.node) is healthy | \(figures)")
+            return (.ok, "\(status.site)/\(status.node) is healthy | \(perfData)")
         }
         let more = status.trouble.count > 1 ? " (and \(status.trouble.count - 1) more)" : ""
         let name = "\(status.site)/\(status.node)"
         let prefix = first.hasPrefix(name + " ") ? "" : name + ": "
-        return (.warning, "\(prefix)\(first)\(more) | \(figures)")
+        return (.warning, "\(prefix)\(first)\(more) | \(perfData)")
     }
 
     private func wholeSeconds(_ seconds: Double?) -> Int {
@@ -170,24 +171,24 @@ struct Check: AsyncParsableCommand {
     private func checkFleet(_ client: NodeClient) async throws -> (Verdict, String) {
         let view = try await client.sites()
         let sites = view.sites
-        let ill = sites.filter { !$0.isWell }
-        let dark = ill.count { $0.state == .dark }
-        let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
+        let unhealthy = sites.filter { !$0.isHealthy }
+        let offlineCount = unhealthy.count { $0.state == .dark }
+        let perfData = "sites=\(sites.count) ill=\(unhealthy.count) dark=\(offlineCount)"
         if let gaps = view.missing {
             let reasons = gaps.map(\.message).joined(separator: "; ")
-            return (.critical, "some sites were not checked: \(reasons) | \(figures)")
+            return (.critical, "some sites were not checked: \(reasons) | \(perfData)")
         }
-        if ill.isEmpty {
-            return (.ok, "\(Console.healthy(sites: sites.count)) | \(figures)")
+        if unhealthy.isEmpty {
+            return (.ok, "\(Console.healthy(sites: sites.count)) | \(perfData)")
         }
-        let named = ill.prefix(5).map(\.summary).joined(separator: ", ")
-        let more = ill.count > 5 ? " and \(ill.count - 5) more" : ""
-        return (dark > 0 ? .critical : .warning, "\(named)\(more) | \(figures)")
+        let named = unhealthy.prefix(5).map(\.summary).joined(separator: ", ")
+        let more = unhealthy.count > 5 ? " and \(unhealthy.count - 5) more" : ""
+        return (offlineCount > 0 ? .critical : .warning, "\(named)\(more) | \(perfData)")
     }
 }
 
 extension SiteView {
-    fileprivate var isWell: Bool { state == .well }
+    fileprivate var isHealthy: Bool { state == .well }
 
     fileprivate var summary: String {
         let first = trouble.first

@@ -33,7 +33,7 @@ struct IncidentExport: AsyncParsableCommand {
                 for (level, text) in try JSONDecoder().decode(
                     [String: String].self, from: Data(line))
                 {
-                    Console.complain("\(level): \(text)")
+                    Console.report("\(level): \(text)")
                 }
                 isComplete = false
             }

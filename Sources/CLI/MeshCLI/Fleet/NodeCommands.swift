@@ -62,10 +62,10 @@ struct Peers: AsyncParsableCommand {
                 ($0.state.rawValue, $0.site, $0.node) < ($1.state.rawValue, $1.site, $1.node)
             }
         case .behind:
-            peers.sort { one, other in
-                let most = (one.behind ?? 0, other.behind ?? 0)
-                return most.0 != most.1
-                    ? most.0 > most.1 : (one.site, one.node) < (other.site, other.node)
+            peers.sort { lhs, rhs in
+                let lags = (lhs.behind ?? 0, rhs.behind ?? 0)
+                return lags.0 != lags.1
+                    ? lags.0 > lags.1 : (lhs.site, lhs.node) < (rhs.site, rhs.node)
             }
         }
     }
@@ -223,7 +223,7 @@ struct DigestCommand: AsyncParsableCommand {
                         digest.scope,
                         output.output == .wide ? digest.root : String(digest.root.prefix(16)),
                         "\(digest.records)", "\(digest.logs.count)",
-                        "\(Console.sum(digest.logs.map(\.frontier)))",
+                        "\(Console.saturatingSum(digest.logs.map(\.frontier)))",
                     ]
                 }
                 output.table(["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows)

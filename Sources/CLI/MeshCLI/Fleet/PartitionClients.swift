@@ -85,7 +85,7 @@ struct PartitionClients {
             texts.formUnion(try await client.allCertificates().certificates)
         }
         let certificates: [Certificate] = texts.sorted().compactMap { Hex.decode($0) }
-            .compactMap { try? Certificate(decoding: $0, root: root, mayLack: .goodKey) }
+            .compactMap { try? Certificate(decoding: $0, root: root, waiving: .trustedKey) }
         return (certificates, missing)
     }
 }

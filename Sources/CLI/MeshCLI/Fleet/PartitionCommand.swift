@@ -43,20 +43,21 @@ struct PartitionCommand: AsyncParsableCommand {
                 }
                 switch output.output {
                 case .json: try Console.json(view)
-                case .ndjson: for one in view.partitions { try Console.json(one) }
-                case .name: for one in view.partitions { Console.line(one.partition) }
+                case .ndjson: for shard in view.partitions { try Console.json(shard) }
+                case .name: for shard in view.partitions { Console.line(shard.partition) }
                 case .table, .wide: show(view)
                 }
-                let isWell = view.uncovered.isEmpty && view.partitions.allSatisfy { $0.load != nil }
-                return isWell ? .success : ExitCode(2)
+                let isHealthy =
+                    view.uncovered.isEmpty && view.partitions.allSatisfy { $0.load != nil }
+                return isHealthy ? .success : ExitCode(2)
             }
         }
 
         private func show(_ view: PartitionsView) {
-            let rows = view.partitions.map { one in
-                let load = [one.load?.sites, one.load?.links, one.load?.records]
-                let lists = [one.servers, one.addresses]
-                return [one.partition, one.range, one.state]
+            let rows = view.partitions.map { shard in
+                let load = [shard.load?.sites, shard.load?.links, shard.load?.records]
+                let lists = [shard.servers, shard.addresses]
+                return [shard.partition, shard.range, shard.state]
                     + load.map { $0.map(String.init) ?? "?" }
                     + lists.map { $0.isEmpty ? "-" : $0.joined(separator: ",") }
             }
@@ -114,7 +115,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 throw Failure("\(partition) is \(old.state); only a serving shard can be split")
             }
             try planner.requireNoSplit(of: old, range)
-            let folder: KeyFolder = try keys.folder(for: connection)
+            let folder: KeyDirectory = try keys.folder(for: connection)
             try await ReinstatedServers(folder: folder, client: connection.client())
                 .requireNone(in: partition)
             guard let ranges = range.divided(into: into.count) else {
@@ -134,7 +135,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 try DataDirectory.write(Array(ticket.text.utf8), to: paths[index], mode: 0o600)
                 Console.line("\(ticket.ticket.site)  \(ranges[index])  \(paths[index])")
             }
-            Console.complain(
+            Console.report(
                 "on each new host, run 'meshctl join TICKET' and start meshd; then run 'meshctl leave' on each server of \(partition)"
             )
         }

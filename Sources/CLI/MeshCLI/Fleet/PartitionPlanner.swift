@@ -116,7 +116,7 @@ struct PartitionPlanner {
         }
         var order = TicketOrder(site: server.site, node: server.node, isCentral: true, seeds: seeds)
         order.partition = (range, PartitionRole(centre: view.centre, addresses: server.addresses))
-        if let fault = order.fault { throw ValidationError(fault) }
+        if let fault = order.problem { throw ValidationError(fault) }
         return order
     }
 }

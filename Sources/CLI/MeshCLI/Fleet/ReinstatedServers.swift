@@ -11,14 +11,14 @@ import MeshTrust
 /// The connected server may show such a host as left. A new shard takes it for a member of the
 /// old one, and may wait for it to leave.
 struct ReinstatedServers {
-    let folder: KeyFolder
+    let folder: KeyDirectory
     let client: NodeClient
 
     /// A split needs only a read token, which has no permission to fetch certificates.
     func requireNone(in site: String) async throws {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {
-            Console.complain(
+            Console.report(
                 "! cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts of \(site) that were replaced, which `meshctl peers` shows as left or away"
             )
         }
@@ -49,7 +49,7 @@ struct ReinstatedServers {
         for host in hosts {
             for text in try await client.certificates(host.id).certificates {
                 let certificate: Certificate = try Certificate(
-                    decoding: Hex.decode(text) ?? [], root: root, mayLack: .goodKey)
+                    decoding: Hex.decode(text) ?? [], root: root, waiving: .trustedKey)
                 serials.append(certificate.ticket.serial)
             }
         }

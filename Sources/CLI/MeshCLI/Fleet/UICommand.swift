@@ -44,7 +44,7 @@ struct UICommand: AsyncParsableCommand {
         let link = address + (token?.secret.map { "#token=\($0)" } ?? "")
         Console.line(link)
         let launcher = noBrowser ? nil : BrowserLauncher(link)
-        Console.complain("press Ctrl-C to end the session")
+        Console.report("press Ctrl-C to end the session")
         for await _ in stops { break }
         launcher?.cleanUp()
         if let token { try await client.revokeToken(token.name) }
@@ -74,7 +74,7 @@ struct UICommand: AsyncParsableCommand {
         else { throw Failure("the server has no HTTP port; set http.listen") }
         let (host, port) = (String(url[1][..<colon]), url[1][colon...])
         let target = (["0.0.0.0": "127.0.0.1", "[::]": "[::1]"][host] ?? host) + port
-        let local = try ssh.map { try Tunnel.open(to: $0, address: target) }
+        let local = try ssh.map { try SSHTunnel.open(to: $0, address: target) }
         return "\(url[0])://\(local ?? target)/ui"
     }
 
@@ -90,7 +90,7 @@ struct UICommand: AsyncParsableCommand {
             name: "ui-\(user.lowercased())-\(String(UInt32.random(in: 0...0xff_ffff), radix: 16))",
             allow: ["_operator:\(right)", "*:\(right)", "_sql"], expiresMs: UInt64(expiry * 1000))
         do { return try await client.makeToken(wanted) } catch let problem as Problem {
-            Console.complain("! the link does not sign in, for lack of a token: \(problem.detail)")
+            Console.report("! the link does not sign in, for lack of a token: \(problem.detail)")
             return nil
         }
     }
@@ -126,7 +126,7 @@ private struct BrowserLauncher {
                 .write(to: page)
             Self.open(page.absoluteString)
         } catch {
-            Console.complain("cannot write \(page.path); open the link yourself")
+            Console.report("cannot write \(page.path); open the link yourself")
         }
     }
 
@@ -143,7 +143,7 @@ private struct BrowserLauncher {
                 "/bin/sh", arguments: ["sh", "-c", script, "sh", url],
                 isolating: [.signals, .descriptors])
         } catch {
-            Console.complain("cannot start a browser; open the link yourself")
+            Console.report("cannot start a browser; open the link yourself")
         }
     }
 }

@@ -32,7 +32,7 @@ struct FleetOverview {
         if let trusted {
             root = trusted
         } else {
-            root = try RootDocument(carried: Hex.decode(try await client.root().document) ?? [])
+            root = try RootDocument(bundle: Hex.decode(try await client.root().document) ?? [])
         }
         let changes = view.changes.compactMap { Hex.decode($0) }
             .compactMap { try? FleetChange(decoding: $0, root: root) }
@@ -63,7 +63,7 @@ struct FleetOverview {
     static func warnOfOld(_ affected: [Server]) {
         let old = affected.filter { !$0.supported }
         guard !old.isEmpty else { return }
-        Console.complain("! too old to follow this change until upgraded: \(old.names)")
+        Console.report("! too old to follow this change until upgraded: \(old.names)")
     }
 }
 
@@ -76,7 +76,7 @@ extension [FleetChangesView.Server] {
     var names: String { map(\.name).joined(separator: ", ") }
 }
 
-extension KeyFolder {
+extension KeyDirectory {
     /// Signs a change that supersedes the known one of its setting, and submits it.
     func submit(_ setting: FleetChange.Setting, after state: FleetState, to client: NodeClient)
         async throws

@@ -28,7 +28,7 @@ struct GroupCommand: AsyncParsableCommand {
 
         /// Signs and submits one change for each site that does not have it yet.
         func apply(
-            isMember: Bool, _ fleet: FleetOverview, keys folder: KeyFolder, client: NodeClient
+            isMember: Bool, _ fleet: FleetOverview, keys folder: KeyDirectory, client: NodeClient
         )
             async throws
         {
@@ -40,11 +40,11 @@ struct GroupCommand: AsyncParsableCommand {
                         after: fleet.state, to: client)
                 }
                 let change = "\(isMember ? "added to" : "removed from") group \(group)"
-                Console.complain("\(site) was \(isKnown ? "already " : "")\(change)")
+                Console.report("\(site) was \(isKnown ? "already " : "")\(change)")
             }
             FleetOverview.warnOfOld(
                 fleet.servers.filter { $0.isCentral || sites.contains($0.site) })
-            Console.complain("to see which sites have applied it, run: meshctl group list \(group)")
+            Console.report("to see which sites have applied it, run: meshctl group list \(group)")
         }
     }
 
@@ -70,14 +70,16 @@ struct GroupCommand: AsyncParsableCommand {
             let fleet = try await FleetOverview(client.acceptingPartial, root: try folder.root())
             let namespaces = try await client.namespaces().namespaces
                 .filter { $0.audience == "group:\(selection.group)" }
-            if !force, let doubt = doubt(fleet, namespaces, tickets: try folder.issuedTickets()) {
-                throw Failure("\(doubt); nothing was signed. To go ahead, add --force")
+            if !force,
+                let mistake = likelyMistake(fleet, namespaces, tickets: try folder.issuedTickets())
+            {
+                throw Failure("\(mistake); nothing was signed. To go ahead, add --force")
             }
             try await selection.apply(isMember: true, fleet, keys: folder, client: client)
         }
 
         /// Why the change looks like a mistake; nil if it does not.
-        private func doubt(
+        private func likelyMistake(
             _ fleet: FleetOverview, _ namespaces: [NamespaceView], tickets: [IssuedTicket]
         ) -> String? {
             let group = selection.group
@@ -168,7 +170,7 @@ struct GroupCommand: AsyncParsableCommand {
             case .table, .wide:
                 output.table(["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
-                    Console.complain(
+                    Console.report(
                         "! \(row.site) receives \(row.group) only while its gateway has that group (run: meshctl group add \(row.group) \(row.site))"
                     )
                 }

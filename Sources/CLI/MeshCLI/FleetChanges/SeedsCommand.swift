@@ -48,10 +48,10 @@ struct SeedsCommand: AsyncParsableCommand {
             let fleet = try await FleetOverview(client.acceptingPartial, root: try folder.root())
             let addresses = try addresses()
             guard addresses != fleet.state.seeds else {
-                return Console.complain("these are already the fleet's seeds; nothing was signed")
+                return Console.report("these are already the fleet's seeds; nothing was signed")
             }
             try await folder.submit(.seeds(addresses), after: fleet.state, to: client)
-            Console.complain("set the seeds; to see where they work, run: meshctl seeds show")
+            Console.report("set the seeds; to see where they work, run: meshctl seeds show")
             FleetOverview.warnOfOld(fleet.servers)
         }
     }

@@ -33,7 +33,7 @@ final class BatchSender {
     }
 
     func isBatchComplete(before record: ImportRecord, site: String?) -> Bool {
-        batch.records.count == batchSize || batch.site != site || !batch.hasRoom(for: record)
+        batch.records.count == batchSize || batch.site != site || !batch.hasCapacity(for: record)
     }
 
     func add(_ record: ImportRecord) { batch.append(record) }
@@ -45,7 +45,7 @@ final class BatchSender {
         while inFlight.count >= Self.inFlightMax
             || inFlight.contains(where: { !$0.batch.keys.isDisjoint(with: full.keys) })
         {
-            await settleOldest()
+            await awaitOldest()
         }
         guard failure == nil, !full.records.isEmpty else { return }
         let key = identity.map { identity in
@@ -59,11 +59,11 @@ final class BatchSender {
     /// Sends the remaining rows and waits for all responses.
     func finish() async {
         await flush(nextSite: nil)
-        while !inFlight.isEmpty { await settleOldest() }
+        while !inFlight.isEmpty { await awaitOldest() }
     }
 
     /// Which rows were written, for the message of a failure.
-    var account: String {
+    var writtenSummary: String {
         let lines = spans.map {
             $0.count == 1 ? "line \($0.lowerBound)" : "lines \($0.lowerBound) to \($0.upperBound)"
         }
@@ -73,7 +73,7 @@ final class BatchSender {
                 ? "; \(unconfirmed) more were not confirmed and may have been written" : "")
     }
 
-    private func settleOldest() async {
+    private func awaitOldest() async {
         let (batch, task) = inFlight.removeFirst()
         let outcome = await task.value
         if let first = batch.records.first, let last = batch.records.prefix(outcome.written).last {

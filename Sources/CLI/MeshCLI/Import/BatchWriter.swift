@@ -20,7 +20,7 @@ struct RowBatch: Sendable {
 
     init(site: String?) { self.site = site }
 
-    func hasRoom(for record: ImportRecord) -> Bool {
+    func hasCapacity(for record: ImportRecord) -> Bool {
         records.isEmpty || byteCount + Self.size(of: record) <= Self.byteCountMax
     }
 
@@ -70,7 +70,7 @@ struct BatchWriter: Sendable {
                 outcome.written += rows.count
                 rest = rest.dropFirst(rows.count)
             } catch let problem as Problem
-                where (problem.mayBeAboutOneRow || problem.isOfAddGrant) && rows.count > 1
+                where (problem.mayBeAboutOneRow || problem.isAddOnlyRefusal) && rows.count > 1
             {
                 size = rows.count / 2
             } catch {
@@ -96,7 +96,7 @@ struct BatchWriter: Sendable {
         } catch let problem as Problem where problem.code == "exists" {
             // An import skips an entry that a log already has.
             return isChanged ? failure(problem, rows: [row]) : nil
-        } catch let problem as Problem where problem.status < 500 && !problem.isOfAddGrant {
+        } catch let problem as Problem where problem.status < 500 && !problem.isAddOnlyRefusal {
             // The row's own batch reports this, unless only the doubling has caused it.
             return nil
         } catch { return failure(error, rows: [row]) }
@@ -207,7 +207,7 @@ struct BatchWriter: Sendable {
             return Failure(of: error) ?? Failure("\(error)")
         }
         let detail: Substring =
-            problem.isOfAddGrant
+            problem.isAddOnlyRefusal
             ? "the key exists, and this token may only add keys"
             : problem.detail.trimmingPrefix("write \(problem.write ?? 0): ")
         guard rows.count == 1 else {
@@ -231,7 +231,7 @@ func retryingWhileBusy<Value>(_ request: () async throws -> Value) async throws 
 
 extension Problem {
     /// An import sets no conditions, so only a grant that is limited to new keys can cause this.
-    fileprivate var isOfAddGrant: Bool { status == 412 }
+    fileprivate var isAddOnlyRefusal: Bool { status == 412 }
 
     var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
 }

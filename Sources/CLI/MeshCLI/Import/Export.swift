@@ -23,7 +23,7 @@ struct Export: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var part: PartitionOption
     @Argument(help: "The namespace.") var namespace: String
     @Flag(help: "Export signed commits instead of values.") var signed = false
@@ -40,7 +40,7 @@ struct Export: AsyncParsableCommand {
         let client = try part.client(connection)
         if signed {
             if let site = place.site, site != "*" {
-                Console.complain("warning: --signed exports all sites, not only \(site)")
+                Console.report("warning: --signed exports all sites, not only \(site)")
             }
             for try await line in try await client.signedExport(namespace) {
                 Console.write(line + [10])
@@ -63,11 +63,11 @@ struct Export: AsyncParsableCommand {
         }
         progress.end()
         if fileCount > 0 {
-            Console.complain(
+            Console.report(
                 "warning: the export lacks the content of \(Console.count(fileCount, "file")); use 'meshctl file get', --signed or a backup"
             )
         }
-        if isEmpty, after == nil { await place.hint(of: namespace, client) }
+        if isEmpty, after == nil { await place.suggestOtherSites(of: namespace, client) }
         await warnOfHiddenRecords(client)
     }
 
@@ -106,7 +106,7 @@ struct Export: AsyncParsableCommand {
         let own = current.split(separator: ":").joined(separator: "/")
         let hidden = held.filter { $0 != own && !(own == "site" && $0.hasPrefix("site/")) }
         guard let first = hidden.first else { return }
-        Console.complain(
+        Console.report(
             "warning: records written under an earlier audience (\(namespace)@\(first)) are not in this export; --signed includes them"
         )
     }

@@ -29,7 +29,7 @@ struct Import: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @Argument(help: "The namespace.") var namespace: String
     @Argument(
         help: "A CSV, TSV, xlsx, NDJSON or JSON file, or - for standard input. Text may be gzipped."
@@ -65,7 +65,7 @@ struct Import: AsyncParsableCommand {
             let input = try TableFile(file, options: try table.options())
             let client = try connection.client()
             let (policy, obstacle) = try await destination(client)
-            if let obstacle { Console.complain(DryRunSupport.caveat(obstacle)) }
+            if let obstacle { Console.report(DryRunSupport.caveat(obstacle)) }
             let source = try ImportSource(
                 input, options: try recordOptions(policy), warnings: warnings)
             let scan: FileScan = try scan(source, policy: policy)
@@ -90,7 +90,7 @@ struct Import: AsyncParsableCommand {
             let policies = try await client.namespaces().namespaces.filter { $0.name == namespace }
             let policy = policies.first { $0.current == true } ?? policies.first
             if policy == nil {
-                Console.complain(
+                Console.report(
                     "cannot read the merge kind of \(namespace): it does not exist, or these credentials do not show it; rows already imported from this file will not be written again"
                 )
             }
@@ -137,7 +137,7 @@ struct Import: AsyncParsableCommand {
 
     private func repeats(in scan: FileScan) -> KeyCount.Repeats {
         do { return try scan.keys.repeats() } catch {
-            Console.complain("could not check for duplicate keys: \(error)")
+            Console.report("could not check for duplicate keys: \(error)")
             return KeyCount.Repeats()
         }
     }
@@ -176,7 +176,7 @@ struct Import: AsyncParsableCommand {
                 let site: String? = isForAllSites ? record.site : place.site
                 if row == repeats.first {
                     let notice: String = "key \(record.key[...].quoted) is the first to be repeated"
-                    Console.complain("warning: " + name(notice, line: record.line))
+                    Console.report("warning: " + name(notice, line: record.line))
                 }
                 if dryRun, row == repeats.first || row == repeats.firstChange,
                     let refusal = await writer.refusal(
@@ -196,7 +196,7 @@ struct Import: AsyncParsableCommand {
         progress.end()
         if let failure = sender.failure ?? badRow {
             throw Failure(
-                failure.message + (dryRun ? "" : "\n\(sender.account)"), code: failure.code)
+                failure.message + (dryRun ? "" : "\n\(sender.writtenSummary)"), code: failure.code)
         }
         if !dryRun { Console.line("\(sender.writtenCount) records") }
     }
@@ -217,11 +217,11 @@ struct Import: AsyncParsableCommand {
     }
 
     private func report(rowCount: Int, repeatCount: Int, merge: String?) {
-        if rowCount == 0 { Console.complain("warning: " + name("the file has no data rows")) }
+        if rowCount == 0 { Console.report("warning: " + name("the file has no data rows")) }
         guard repeatCount > 0 else { return }
         let rule: String =
             merge == "log"
             ? "a log takes only one value for each key" : "the last row for each key wins"
-        Console.complain("rows that repeat an earlier key: \(repeatCount) (\(rule))")
+        Console.report("rows that repeat an earlier key: \(repeatCount) (\(rule))")
     }
 }

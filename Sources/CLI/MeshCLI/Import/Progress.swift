@@ -27,7 +27,7 @@ struct ImportProgress {
     }
 
     func end() {
-        if shown != .distantPast { Console.complain("") }
+        if shown != .distantPast { Console.report("") }
     }
 }
 
@@ -48,6 +48,6 @@ struct ExportProgress {
     }
 
     func end() {
-        if isShown { Console.complain("") }
+        if isShown { Console.report("") }
     }
 }

@@ -108,7 +108,7 @@ struct InputName {
     func report(_ warnings: Warnings) {
         for (line, message, count) in warnings.all {
             let more = count > 1 && line != nil ? " (and \(count - 1) more like it)" : ""
-            Console.complain("warning: " + self(message + more, line: line))
+            Console.report("warning: " + self(message + more, line: line))
         }
     }
 }

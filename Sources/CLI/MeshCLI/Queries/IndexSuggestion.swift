@@ -31,7 +31,7 @@ extension IndexCommand {
             let known = try await client.indexes().indexes.first { $0.namespace == namespace }
                 .map(Self.definition)
             var index = known ?? IndexDefinition(fields: [])
-            do throws(QueryRefusal) {
+            do throws(QueryError) {
                 if let missing = Query.Missing(
                     namespace, uses: try uses(), wantsText: false, in: known)
                 {
@@ -46,7 +46,8 @@ extension IndexCommand {
                     texts.append(path)
                 }
                 index = IndexDefinition(
-                    fields: index.fields, texts: texts, parts: index.parts, locale: index.locale)
+                    fields: index.fields, texts: texts, tokenizer: index.tokenizer,
+                    locale: index.locale)
             } catch { throw Failure(error.description) }
             if index != known { Console.line(IndexAdvice.command(index, of: namespace)) }
         }
@@ -57,10 +58,10 @@ extension IndexCommand {
             IndexDefinition(
                 fields: view.fields.compactMap { .init($0) },
                 texts: view.text.compactMap { FieldPath($0) },
-                parts: .init(rawValue: view.parts) ?? .words, locale: view.locale)
+                tokenizer: .init(rawValue: view.parts) ?? .words, locale: view.locale)
         }
 
-        private func uses() throws(QueryRefusal) -> [FieldUse] {
+        private func uses() throws(QueryError) -> [FieldUse] {
             var uses: [FieldUse] = []
             for (name, value) in filters.map(QueryCommand.sides) {
                 uses += try FilterReader.condition(name, value) { _ in nil }.uses

@@ -58,11 +58,12 @@ struct IndexCommand: AsyncParsableCommand {
         func run() async throws {
             let view = try await connection.client().indexes()
             guard output.isTable else { return try Console.json(view) }
-            let rows = view.indexes.map { one in
+            let rows = view.indexes.map { index in
                 [
-                    one.namespace, one.fields.joined(separator: " "),
-                    one.text.isEmpty ? "-" : "\(one.text.joined(separator: " ")) (\(one.parts))",
-                    one.locale ?? "-",
+                    index.namespace, index.fields.joined(separator: " "),
+                    index.text.isEmpty
+                        ? "-" : "\(index.text.joined(separator: " ")) (\(index.parts))",
+                    index.locale ?? "-",
                 ]
             }
             output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
@@ -137,12 +138,12 @@ struct QueryCommand: AsyncParsableCommand {
         let client = try part.client(connection)
         let body = try selector.map(Input.bytes)
         try await output.show {
-            let answer = try await QueryOutput.whenIndexed {
+            let response = try await QueryOutput.whenIndexed {
                 if let body { return try await client.query(namespace, body) }
                 return try await client.find(namespace, parameters)
             }
-            defer { QueryOutput.report(notesIn: answer) }
-            return try show(answer)
+            defer { QueryOutput.report(notesIn: response) }
+            return try show(response)
         }
     }
 
@@ -161,12 +162,12 @@ struct QueryCommand: AsyncParsableCommand {
             }
     }
 
-    private func show(_ answer: [UInt8]) throws -> ExitCode {
-        let object = try JSONDecoder().decode(JSONValue.self, from: Data(answer))
+    private func show(_ response: [UInt8]) throws -> ExitCode {
+        let object = try JSONDecoder().decode(JSONValue.self, from: Data(response))
         guard let records = object["records"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         switch output.output {
-        case .json: Console.write(answer)
+        case .json: Console.write(response)
         case .ndjson: for record in records { Console.line(try record.line()) }
         case .name: for record in records { Console.line(record["key"]?.string ?? "") }
         case .table, .wide: try table(records, object)
@@ -179,12 +180,12 @@ struct QueryCommand: AsyncParsableCommand {
             let value: JSONValue? = record["value"] ?? record["text"] ?? record["base64"]
             return value?.object ?? ["value": value ?? .string("")]
         }
-        let most = output.output == .wide ? 20 : 6
+        let columnsMax = output.output == .wide ? 20 : 6
         let wanted = select.flatMap { try? FilterReader.paths($0) }?.map(\.title)
         // By default, only scalar fields become columns.
-        let simple = Set(
+        let scalarFields = Set(
             values.flatMap { $0.filter { $0.value.array == nil && $0.value.object == nil }.keys })
-        let columns = wanted ?? Array(simple.sorted().prefix(most))
+        let columns = wanted ?? Array(scalarFields.sorted().prefix(columnsMax))
         let rows: [[String]] = try zip(records, values).map { record, value in
             let cells: [String] = try columns.map { try value[$0]?.line() ?? "-" }
             return [record["key"]?.string ?? "", record["site"]?.string ?? "-"] + cells
@@ -242,13 +243,13 @@ struct SQLCommand: AsyncParsableCommand {
     }
 
     /// Shows the rows of a statement.
-    static func show(_ answer: [UInt8], _ output: Output) throws -> ExitCode {
-        defer { QueryOutput.report(notesIn: answer) }
+    static func show(_ response: [UInt8], _ output: Output) throws -> ExitCode {
+        defer { QueryOutput.report(notesIn: response) }
         guard output.isTable else {
-            Console.write(answer)
+            Console.write(response)
             return .success
         }
-        let object = try JSONDecoder().decode(JSONValue.self, from: Data(answer))
+        let object = try JSONDecoder().decode(JSONValue.self, from: Data(response))
         guard let columns = object["columns"]?.array, let rows = object["rows"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         output.table(

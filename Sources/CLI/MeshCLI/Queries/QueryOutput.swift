@@ -16,7 +16,7 @@ enum QueryOutput {
                 where problem.code == ErrorCode.indexIncomplete.rawValue
                 && start.duration(to: .now) < .seconds(600)
             {
-                if !isAnnounced, Console.isErrorTerminal { Console.complain("building the index") }
+                if !isAnnounced, Console.isErrorTerminal { Console.report("building the index") }
                 isAnnounced = true
                 try await Task.sleep(for: .milliseconds(200))
             }
@@ -24,7 +24,7 @@ enum QueryOutput {
     }
 
     static func report(_ warnings: [QueryWarning]?) {
-        for warning in warnings ?? [] { Console.complain("warning: \(warning.message)") }
+        for warning in warnings ?? [] { Console.report("warning: \(warning.message)") }
     }
 
     /// Reports the warnings in a JSON response, and whether it was truncated.
@@ -36,7 +36,7 @@ enum QueryOutput {
         let notes = try? JSONDecoder().decode(Notes.self, from: Data(response))
         report(notes?.warnings)
         if notes?.cut == true {
-            Console.complain("the result was truncated; use --csv to get all rows")
+            Console.report("the result was truncated; use --csv to get all rows")
         }
     }
 }

@@ -73,10 +73,10 @@ struct StatementCommand: AsyncParsableCommand {
                 if format.csv {
                     return try await format.print(.statement(name, given), from: client)
                 }
-                let answer = try await QueryOutput.whenIndexed {
+                let response = try await QueryOutput.whenIndexed {
                     try await client.run(statement: name, given)
                 }
-                return try SQLCommand.show(answer, output)
+                return try SQLCommand.show(response, output)
             }
         }
     }
@@ -165,13 +165,13 @@ extension NamespaceCommand {
             }
             guard isTrial else { return try await client.define(schema: Array(bytes), of: name) }
             let schema: ValueSchema
-            do throws(QueryRefusal) { schema = try ValueSchema(decoding: Array(bytes)) } catch {
+            do throws(QueryError) { schema = try ValueSchema(decoding: Array(bytes)) } catch {
                 throw Failure(error.description)
             }
-            try await attempt(schema, client)
+            try await checkRecords(schema, client)
         }
 
-        private func objection(_ schema: ValueSchema, _ record: RecordView) -> String? {
+        private func violation(_ schema: ValueSchema, _ record: RecordView) -> String? {
             guard ValueSchema.isJSON(record.contentType), let text = record.text
             else { return "the value is \(record.contentType), not JSON" }
             do throws(ValueSchema.Violation) { try schema.check(Array(text.utf8)) } catch {
@@ -181,7 +181,7 @@ extension NamespaceCommand {
         }
 
         /// Lists the existing records, at all sites, that the schema would reject.
-        private func attempt(_ schema: ValueSchema, _ client: NodeClient) async throws {
+        private func checkRecords(_ schema: ValueSchema, _ client: NodeClient) async throws {
             var (count, refused) = (0, 0)
             for scope in try await NamespaceScopes.all(of: name, client).scopes {
                 var after: String?
@@ -189,14 +189,14 @@ extension NamespaceCommand {
                     let page = try await client.list(name, after: after, site: scope.siteName)
                     for record in page.records where !record.deleted {
                         count += 1
-                        guard let why = objection(schema, record) else { continue }
+                        guard let why = violation(schema, record) else { continue }
                         refused += 1
                         Console.line("\(scope) \(record.key): \(why)")
                     }
                     after = page.next
                 } while after != nil
             }
-            Console.complain("\(refused) of \(count) records would be rejected")
+            Console.report("\(refused) of \(count) records would be rejected")
             if refused > 0 { throw ExitCode(2) }
         }
     }

@@ -19,7 +19,7 @@ struct Conflicts: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var part: PartitionOption
     @OptionGroup var output: Output
     @Argument(help: "Show only this namespace.") var namespace: String?
@@ -38,7 +38,7 @@ struct Conflicts: AsyncParsableCommand {
             try await show(all, missing: missing, client)
             let logKeys = all.count { $0.versions.first?.twin == true }
             if logKeys > 0 {
-                Console.complain("log keys with several entries, which all stay valid: \(logKeys)")
+                Console.report("log keys with several entries, which all stay valid: \(logKeys)")
             }
             return all.count == logKeys ? .success : ExitCode(2)
         }

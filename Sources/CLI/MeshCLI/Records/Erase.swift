@@ -66,13 +66,13 @@ struct Erase: AsyncParsableCommand {
         let root = try folder.root()
         let key = try folder.enrolKey(of: root)
         let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
-        if !yes { try Console.demand(namespace, given: nil, to: "erase these keys for good") }
+        if !yes { try Console.confirm(namespace, given: nil, to: "erase these keys for good") }
         for erasure in erasures {
             _ = try await client.erase(erasure.encoded)
             Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
         }
         guard waiting.wait != nil else {
-            return Console.complain("to see which servers have erased, run: meshctl erasures")
+            return Console.report("to see which servers have erased, run: meshctl erasures")
         }
         let ids = erasures.map(\.id)
         var reports = try await ErasureReports(
@@ -92,12 +92,12 @@ struct Erase: AsyncParsableCommand {
         for id in ids {
             let view: ErasureView = try await reports.erasure(id)
             for sink in view.connectors ?? [] where sink.state == "former" {
-                Console.complain(
+                Console.report(
                     "\(sink.name) no longer delivers \(view.scope); erase at its target")
             }
             for sink in view.connectors ?? [] where sink.state == "done" {
                 let outcome: String = await Self.outcome(at: sink, client)
-                Console.complain(
+                Console.report(
                     "\(sink.name) has delivered the erasure for \(view.scope); \(outcome)")
             }
             let servers = view.servers ?? []
@@ -107,7 +107,7 @@ struct Erase: AsyncParsableCommand {
         let limit: String = reports.areTicketsChecked ? "" : " that the centre knows"
         Console.line("all \(servers)\(limit) have erased")
         if former.isEmpty { return }
-        Console.complain(
+        Console.report(
             "the erasure cannot reach these former servers, so wipe their disks: \(former.sorted().joined(separator: ", "))"
         )
     }
@@ -154,7 +154,7 @@ struct Erase: AsyncParsableCommand {
         return drafts
     }
 
-    private func some(_ names: [String], of count: Int) -> String {
+    private func abbreviated(_ names: [String], of count: Int) -> String {
         let shown = names.prefix(10)
         return shown.joined(separator: ", ")
             + (count > shown.count ? " and \(count - shown.count) more" : "")
@@ -164,16 +164,18 @@ struct Erase: AsyncParsableCommand {
         Console.table(
             ["SCOPE", "SERVERS", "KEYS", "MATCHES"],
             scopes.map {
-                [$0.scope, "\($0.holders)", "\($0.keys)", some($0.examples, of: $0.keys)]
+                [$0.scope, "\($0.holders)", "\($0.keys)", abbreviated($0.examples, of: $0.keys)]
             },
             noHeaders: false)
         if !unmatched.isEmpty {
-            Console.complain("no match on this server: \(some(unmatched, of: unmatched.count))")
+            Console.report(
+                "no match on this server: \(abbreviated(unmatched, of: unmatched.count))")
         }
         let tooOld = Set(scopes.flatMap(\.tooOld)).sorted()
         if !tooOld.isEmpty {
-            Console.complain(
-                "these servers erase only after an upgrade: \(some(tooOld, of: tooOld.count))")
+            Console.report(
+                "these servers erase only after an upgrade: \(abbreviated(tooOld, of: tooOld.count))"
+            )
         }
     }
 
@@ -194,11 +196,13 @@ struct Erase: AsyncParsableCommand {
         guard let scope = Scope(draft.matches.scope), scope.namespace == namespace,
             site.map({ scope.audience == .site($0) }) ?? true
         else { throw Failure("the server's preview names an unexpected scope") }
-        let places = try draft.matches.places.map { place in
-            guard let node = Hex.decode(place.node).flatMap({ NodeID($0) }),
-                let life = UInt64(place.life, radix: 16)
+        let dots = try draft.matches.places.map { position in
+            guard let node = Hex.decode(position.node).flatMap({ NodeID($0) }),
+                let generation = UInt64(position.life, radix: 16)
             else { throw Failure("the server's preview is malformed") }
-            return Dot(author: Author(node: node, life: Life(life)), sequence: place.sequence)
+            return Dot(
+                author: Author(node: node, generation: WriterGeneration(generation)),
+                sequence: position.sequence)
         }
         let targets =
             try prefix.map { [Erasure.Target(prefix: Array($0.utf8)[...], in: scope, mesh: mesh)] }
@@ -207,7 +211,7 @@ struct Erase: AsyncParsableCommand {
             }
         do {
             return try Erasure(
-                of: targets, in: scope, before: draft.before, places: Context(places), key: key,
+                of: targets, in: scope, before: draft.before, cutoffs: Context(dots), key: key,
                 mesh: mesh)
         } catch {
             throw Failure("cannot sign the erasure for \(scope): \(error)")

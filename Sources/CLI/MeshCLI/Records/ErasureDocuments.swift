@@ -22,7 +22,7 @@ struct ErasureDocuments {
                 guard namespaces.contains(Erasure.namespace) else { continue }
             }
             do {
-                let export: AnswerLines = try await client.signedExport(Erasure.namespace)
+                let export: ResponseLines = try await client.signedExport(Erasure.namespace)
                 for erasure in try await read(export) { erasures[erasure.id] = erasure }
             } catch let problem as Problem where problem.status == 404 {
                 // This shard has no erasures.
@@ -36,7 +36,7 @@ struct ErasureDocuments {
         return Array(erasures.values)
     }
 
-    private func read(_ export: AnswerLines) async throws -> [Erasure] {
+    private func read(_ export: ResponseLines) async throws -> [Erasure] {
         var erasures: [Erasure] = []
         for try await line in export {
             let fields = try MeshJSON.decode([String: String].self, from: Data(line))
@@ -46,6 +46,6 @@ struct ErasureDocuments {
                 try? Erasure(decoding: Record(decoding: $0).body, root: root)
             }
         }
-        return erasures.filter { $0.stands(under: root) }
+        return erasures.filter { $0.isValid(under: root) }
     }
 }

@@ -29,7 +29,7 @@ struct ErasureReports {
         if isKnownOnly { return }
         try Sodium.start()
         do {
-            let folder: KeyFolder = try keys.folder(for: connection)
+            let folder: KeyDirectory = try keys.folder(for: connection)
             issued = Issued(
                 root: try folder.root(), tickets: try folder.issuedTickets(),
                 bodies: try TicketBodies(folder: folder).bySerial())
@@ -82,9 +82,10 @@ struct ErasureReports {
     }
 
     private func fetch<Report>(
-        _ whole: () async throws -> Report, orInPart part: (PartialErasures) async throws -> Report
+        _ complete: () async throws -> Report,
+        orInPart part: (PartialErasures) async throws -> Report
     ) async throws -> Report {
-        do { return try await whole() } catch let problem as Problem
+        do { return try await complete() } catch let problem as Problem
             where problem.code == ErrorCode.partitionUnavailable.rawValue
         {
             return try await part(
@@ -97,13 +98,15 @@ struct ErasureReports {
         let recorded: Set<[UInt8]> = Set(issued.tickets.map(\.serial))
         var partitions: [UnseenServers.Partition] = []
         areTicketsChecked = true
-        let missing: [MissingRange] = try await clients.forEachReachable { one, range in
-            let texts: [String] = try await one.allCertificates().certificates
+        let missing: [MissingRange] = try await clients.forEachReachable { shard, range in
+            let texts: [String] = try await shard.allCertificates().certificates
             let certificates: [Certificate] = texts.compactMap { Hex.decode($0) }
-                .compactMap { try? Certificate(decoding: $0, root: issued.root, mayLack: .goodKey) }
+                .compactMap {
+                    try? Certificate(decoding: $0, root: issued.root, waiving: .trustedKey)
+                }
             if certificates.count < texts.count
                 || certificates.contains(where: {
-                    $0.stands && !recorded.contains($0.ticket.serial)
+                    $0.isTrusted && !recorded.contains($0.ticket.serial)
                 })
             {
                 warn("the key directory lacks some tickets (run: meshctl keys refresh)")
@@ -117,7 +120,8 @@ struct ErasureReports {
             .compactMap { try? Revocation(decoding: $0, root: issued.root) }
         unseen = UnseenServers(
             issued: issued.tickets, bodies: issued.bodies,
-            cancelled: Set(revocations.filter(\.stands).flatMap(\.serials)), partitions: partitions)
+            cancelled: Set(revocations.filter(\.isTrusted).flatMap(\.serials)),
+            partitions: partitions)
     }
 
     private mutating func warn(_ reason: String) {

@@ -62,7 +62,7 @@ struct Erasures: AsyncParsableCommand {
             output.table(["ID", "SCOPE", "TIME", "KEYS", "CONFIRMED"], rows)
         }
         if list.total > list.erasures.count {
-            Console.complain("showing \(list.erasures.count) of \(list.total) erasures")
+            Console.report("showing \(list.erasures.count) of \(list.total) erasures")
         }
         return found.missing.isEmpty && list.erasures.allSatisfy(\.isComplete)
             ? .success : ExitCode(2)
@@ -80,7 +80,7 @@ struct Erasures: AsyncParsableCommand {
         if !noHeaders { Console.line("") }
         Console.table(["SCOPE", "CONNECTOR", "STATE", "NOTE"], sinks, noHeaders: noHeaders)
         if view.connectors?.contains(where: \.isAwaited) == true {
-            Console.complain(
+            Console.report(
                 "if SITE/BRIDGE/CONNECTOR is retired, erase at its target, then run: meshctl delete meshbridge status/BRIDGE/CONNECTOR --site SITE (or name its mesh.namespace)"
             )
         }

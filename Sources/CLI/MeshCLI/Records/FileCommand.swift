@@ -27,7 +27,7 @@ struct FileCommand: ParsableCommand {
                 """)
 
         @OptionGroup var connection: Connection
-        @OptionGroup var place: Place
+        @OptionGroup var place: SiteOption
         @OptionGroup var durability: Durability
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The key.") var key: String
@@ -77,7 +77,7 @@ struct FileCommand: ParsableCommand {
                 """)
 
         @OptionGroup var connection: Connection
-        @OptionGroup var place: Place
+        @OptionGroup var place: SiteOption
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The key.") var key: String
         @Argument(help: "The file to write, or - for standard output.") var path: String = "-"

@@ -115,7 +115,7 @@ struct NamespaceCommand: AsyncParsableCommand {
             output.table(header + ["POLICY", "RETAIN"], rows)
         }
         for policy in current {
-            if let obstacle = policy.obstacle { Console.complain("\(policy.name): \(obstacle)") }
+            if let obstacle = policy.obstacle { Console.report("\(policy.name): \(obstacle)") }
         }
     }
 }

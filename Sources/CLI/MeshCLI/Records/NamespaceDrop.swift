@@ -31,14 +31,14 @@ struct NamespaceDrop: AsyncParsableCommand {
         else {
             throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
         }
-        if known.retention == .dropped { return Console.complain("'\(name)' is already dropped") }
+        if known.retention == .dropped { return Console.report("'\(name)' is already dropped") }
         let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
-        let document = try keys.folder(for: connection).define(
+        let document = try keys.folder(for: connection).signPolicy(
             name, policy, acknowledged: .local, retention: .dropped)
-        Console.complain(try await preview(client))
-        try Console.demand(name, given: confirm, to: "remove all its records from every server")
+        Console.report(try await preview(client))
+        try Console.confirm(name, given: confirm, to: "remove all its records from every server")
         _ = try await client.define(name, document.encoded)
-        Console.complain(
+        Console.report(
             "'\(name)' is dropped; 'meshctl namespace list' reports any delay in removing its records"
         )
     }

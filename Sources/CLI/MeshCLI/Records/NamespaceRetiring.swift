@@ -39,17 +39,17 @@ extension NamespaceCommand {
             let isRetired: Bool = known.policy.writers == .nobody
             let deletes: Bool = delete && known.retention != .dropped
             let hasWork: Bool = deletes ? try await hasRecords(client) : false
-            if isRetired, !hasWork { return Console.complain("'\(name)' is already retired") }
+            if isRetired, !hasWork { return Console.report("'\(name)' is already retired") }
             guard !delete || merge == .register || merge == .fields else {
                 throw Failure(
                     "'\(name)' is a \(merge.name) namespace, whose records cannot be deleted; retire it without --delete, or use 'meshctl namespace drop'"
                 )
             }
-            let folder: KeyFolder = try keys.folder(for: connection)
+            let folder: KeyDirectory = try keys.folder(for: connection)
             let root: RootDocument = try folder.root()
             // The new policy repeats these options, so a server must not be able to invent them.
             guard
-                (try? PolicyDocument(decoding: known.encoded, root: root))?.stands(under: root)
+                (try? PolicyDocument(decoding: known.encoded, root: root))?.isValid(under: root)
                     == true
             else {
                 throw Failure(
@@ -59,20 +59,20 @@ extension NamespaceCommand {
             func sign(writers: NamespacePolicy.Writers) throws -> [UInt8] {
                 let policy = NamespacePolicy(
                     audience: known.policy.audience, writers: writers, merge: merge)
-                return try folder.define(
-                    name, policy, acknowledged: known.acknowledged, retention: known.retention
+                return try folder.signPolicy(
+                    name, policy, acknowledged: known.ackLevel, retention: known.retention
                 ).encoded
             }
             // Both are signed first, so that a missing key is noticed before anything is deleted.
             let reopening: [UInt8]? = isRetired ? try sign(writers: .central) : nil
             let retirement: [UInt8] = try sign(writers: .nobody)
-            try Console.demand(
+            try Console.confirm(
                 name, given: confirm, to: delete ? "delete all its records" : "retire it")
             // A retired namespace refuses deletions too.
             if let reopening { _ = try await client.define(name, reopening) }
-            if delete { try await empty(client) }
+            if delete { try await deleteAllRecords(client) }
             _ = try await client.define(name, retirement)
-            Console.complain("'\(name)' is retired and no longer accepts writes")
+            Console.report("'\(name)' is retired and no longer accepts writes")
         }
 
         /// Tombstones do not count. It fails unless every shard responds.
@@ -84,7 +84,7 @@ extension NamespaceCommand {
             return false
         }
 
-        private func empty(_ client: NodeClient) async throws {
+        private func deleteAllRecords(_ client: NodeClient) async throws {
             var count: Int = 0
             do {
                 for site in try await NamespaceScopes.all(of: name, client).scopes.map(\.siteName) {
@@ -100,12 +100,12 @@ extension NamespaceCommand {
                     }
                 }
             } catch {
-                Console.complain(
+                Console.report(
                     "records deleted from '\(name)' so far: \(count); it is not retired, so repeat the command"
                 )
                 throw error
             }
-            Console.complain("records deleted from '\(name)': \(count)")
+            Console.report("records deleted from '\(name)': \(count)")
         }
 
         /// Another shard refuses the batch until it has the policy that reopens the namespace.

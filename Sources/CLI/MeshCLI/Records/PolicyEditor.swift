@@ -21,7 +21,7 @@ struct PolicyEditor {
     private let client: NodeClient
     private let confirmation: PolicyConfirmation
     /// Only a command that signs needs the key directory.
-    private let folder: () throws -> KeyFolder
+    private let folder: () throws -> KeyDirectory
 
     init(
         _ name: String, at connection: Connection, keys: KeysOption,
@@ -51,9 +51,9 @@ struct PolicyEditor {
     func change(_ old: PolicyDocument, by options: PolicyOptions) async throws {
         let new: PolicySettings = try options.applied(to: old.settings)
         // A repeated command needs no key directory, and then cannot tell that the key is retired.
-        let isRetired: Bool = (try? folder().root()).map { !old.stands(under: $0) } ?? false
+        let isRetired: Bool = (try? folder().root()).map { !old.isValid(under: $0) } ?? false
         guard new != old.settings || isRetired else {
-            return Console.complain("'\(name)' already has this policy; nothing was signed")
+            return Console.report("'\(name)' already has this policy; nothing was signed")
         }
         let summary: String = new.summary(replacing: old.settings)
         let findings: PolicyPreview.Findings = try await PolicyPreview(
@@ -70,7 +70,7 @@ struct PolicyEditor {
             if findings.gap != nil { throw ExitCode(2) }
             return
         }
-        let folder: KeyFolder = try folder()
+        let folder: KeyDirectory = try folder()
         let root: RootDocument = try folder.root()
         // The omitted options come from this document, so a server must not be able to invent it.
         do { _ = try PolicyDocument(decoding: old.encoded, root: root) } catch {
@@ -78,14 +78,14 @@ struct PolicyEditor {
                 "the server's policy of '\(name)' failed verification: \(error); nothing was done")
         }
         // A retired key may be a thief's, so its policy supplies no option.
-        guard old.stands(under: root) || (try? options.initialSettings()) == new else {
+        guard old.isValid(under: root) || (try? options.initialSettings()) == new else {
             throw Failure(
                 "the policy of '\(name)' was signed by a retired key, so its options cannot be kept; nothing was done. Give all of --audience, --writers, --merge, --ack and --retain"
             )
         }
-        for warning in warnings { Console.complain("! \(warning)") }
+        for warning in warnings { Console.report("! \(warning)") }
         if confirmation.confirm != nil || (!warnings.isEmpty && Console.isInteractive) {
-            try Console.demand(name, given: confirmation.confirm, to: "change its policy")
+            try Console.confirm(name, given: confirmation.confirm, to: "change its policy")
         }
         guard try await current() == old else {
             throw Failure(
@@ -93,11 +93,11 @@ struct PolicyEditor {
             )
         }
         try await submit(new, signedIn: folder)
-        Console.complain("'\(name)' now has \(summary)")
+        Console.report("'\(name)' now has \(summary)")
     }
 
-    private func submit(_ settings: PolicySettings, signedIn folder: KeyFolder) async throws {
-        let document: PolicyDocument = try folder.define(
+    private func submit(_ settings: PolicySettings, signedIn folder: KeyDirectory) async throws {
+        let document: PolicyDocument = try folder.signPolicy(
             name, settings.policy, acknowledged: settings.ack, retention: settings.retention)
         _ = try await client.define(name, document.encoded)
     }

@@ -34,7 +34,7 @@ struct PolicySettings: Equatable {
 
 extension PolicyDocument {
     var settings: PolicySettings {
-        PolicySettings(policy: policy, ack: acknowledged, retention: retention)
+        PolicySettings(policy: policy, ack: ackLevel, retention: retention)
     }
 }
 

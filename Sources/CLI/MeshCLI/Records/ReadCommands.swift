@@ -5,7 +5,7 @@ import FoundationEssentials
 import MeshClient
 import MeshIdentity
 
-struct Place: ParsableArguments {
+struct SiteOption: ParsableArguments {
     @Option(help: "The site, in a per-site namespace. Default: the server's own site.")
     var site: String?
 }
@@ -22,7 +22,7 @@ struct Get: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Flag(help: "Print all concurrent versions as JSON.") var siblings = false
@@ -38,7 +38,7 @@ struct Get: AsyncParsableCommand {
         Console.write(value.body)
         if Console.isTerminal, value.body.last != 10 { Console.line() }
         if value.siblings > 0 {
-            Console.complain(
+            Console.report(
                 "other concurrent versions of this key: \(value.siblings) (see --siblings)")
         }
     }
@@ -55,7 +55,7 @@ struct List: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var output: Output
     @Argument(help: "The namespace.") var namespace: String
     @Option(help: "Show only keys with this prefix.") var prefix = ""
@@ -76,7 +76,7 @@ struct List: AsyncParsableCommand {
                 after = page.next
             } while after != nil && left > 0
             try show(rows)
-            if rows.isEmpty, prefix.isEmpty { await place.hint(of: namespace, client) }
+            if rows.isEmpty, prefix.isEmpty { await place.suggestOtherSites(of: namespace, client) }
             return rows.isEmpty ? ExitCode(4) : .success
         }
     }
@@ -129,16 +129,16 @@ struct Watch: AsyncParsableCommand {
     }
 }
 
-extension Place {
+extension SiteOption {
     /// After an empty result for the server's own site, names the other sites that have records.
-    func hint(of namespace: String, _ client: NodeClient) async {
+    func suggestOtherSites(of namespace: String, _ client: NodeClient) async {
         guard site == nil, let own = try? await client.status().site,
             let found = try? await NamespaceScopes(reachableOf: namespace, client.quiet)
         else { return }
         let sites: [String] = found.sites.filter { $0 != own }
         guard !sites.isEmpty else { return }
         let names = sites.prefix(5).joined(separator: ", ") + (sites.count > 5 ? ", …" : "")
-        Console.complain(
+        Console.report(
             "no records for this server's own site; use --site to read those of \(names)")
     }
 }

@@ -46,28 +46,28 @@ struct RightsCommand: AsyncParsableCommand {
                         noHeaders: output.noHeaders)
                 }
                 if output.output == .table || output.output == .wide { explain(view) }
-                if !view.complete { Console.complain("warning: not all counters were examined") }
+                if !view.complete { Console.report("warning: not all counters were examined") }
                 return view.servers.contains { $0.stranded > 0 } ? ExitCode(2) : .success
             }
         }
 
         private func explain(_ view: SiteRightsView) {
             if let server = view.catchingUp {
-                Console.complain(
+                Console.report(
                     "\(server) may lack sales, and sells with a floor only once it has caught up with its peers; hand over a dead neighbour's rights (meshctl rights release), or if another peer stays unreachable (see: meshctl peers), run there: meshctl rights resume"
                 )
             }
             for server in view.servers {
                 if let holder = server.holder {
-                    Console.complain("\(server.server) has handed its rights to \(holder)")
+                    Console.report("\(server.server) has handed its rights to \(holder)")
                     if server.reachable {
-                        Console.complain(
+                        Console.report(
                             "warning: \(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a handover would let it sell again"
                         )
                     }
                 }
                 if server.stranded > 0 {
-                    Console.complain(
+                    Console.report(
                         "start \(server.server), or if it stays switched off, run: meshctl rights release \(server.server)"
                     )
                 }
@@ -84,7 +84,7 @@ struct RightsCommand: AsyncParsableCommand {
                 """)
 
         @OptionGroup var connection: Connection
-        @OptionGroup var place: Place
+        @OptionGroup var place: SiteOption
         @OptionGroup var output: Output
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The counter's key.") var key: String
@@ -139,8 +139,8 @@ struct RightsCommand: AsyncParsableCommand {
                 return Console.line("this server is not catching up, so nothing was changed")
             }
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if confirm == nil { Console.complain(Self.risk) }
-            try Console.demand(name, given: confirm, to: "let \(server) sell without catching up")
+            if confirm == nil { Console.report(Self.risk) }
+            try Console.confirm(name, given: confirm, to: "let \(server) sell without catching up")
             _ = try await client.resume()
             Console.line("\(server) no longer waits for its peers")
         }
@@ -175,12 +175,12 @@ struct RightsCommand: AsyncParsableCommand {
         func run() async throws {
             let client = RightsClient(try connection.client())
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if confirm == nil { Console.complain(Self.condition) }
-            try Console.demand(name, given: confirm, to: "hand over the rights of \(server)")
+            if confirm == nil { Console.report(Self.condition) }
+            try Console.confirm(name, given: confirm, to: "hand over the rights of \(server)")
             let view: SiteRightsView = try await client.release(server)
             Console.line("released the rights of \(server) to \(view.heir ?? "its site")")
             for heir in view.servers where heir.server == view.heir && !heir.reachable {
-                Console.complain(
+                Console.report(
                     "warning: \(heir.server) is unreachable too; if it is switched off, hand over its rights as well"
                 )
             }

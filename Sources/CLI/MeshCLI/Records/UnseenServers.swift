@@ -39,11 +39,11 @@ struct UnseenServers {
     ) {
         let all: [Certificate] = partitions.flatMap(\.certificates)
         let bySerial: [[UInt8]: [Certificate]] = Dictionary(grouping: all, by: \.ticket.serial)
-        let byName: [String: [Certificate]] = Dictionary(grouping: all.filter(\.stands)) {
+        let byName: [String: [Certificate]] = Dictionary(grouping: all.filter(\.isTrusted)) {
             "\($0.ticket.site)/\($0.ticket.node)"
         }
         let valid: [Set<[UInt8]>] = partitions.map {
-            Set($0.certificates.filter(\.stands).map(\.ticket.serial))
+            Set($0.certificates.filter(\.isTrusted).map(\.ticket.serial))
         }
         for ticket in issued {
             let certificate: Certificate? = bySerial[ticket.serial]?.first
@@ -56,7 +56,8 @@ struct UnseenServers {
             let isReplaced: Bool = byName[ticket.server, default: []].contains {
                 ticket.serial.lexicographicallyPrecedes($0.ticket.serial)
             }
-            let isRemoved: Bool = cancelled.contains(ticket.serial) || certificate?.stands == false
+            let isRemoved: Bool =
+                cancelled.contains(ticket.serial) || certificate?.isTrusted == false
             entries.append(Entry(issued: ticket, body: body, isFormer: isReplaced || isRemoved))
         }
     }

@@ -29,18 +29,18 @@ struct Durability: ParsableArguments {
     )
     var retry = false
 
-    func options(_ place: Place) -> NodeClient.WriteOptions {
+    func options(_ siteOption: SiteOption) -> NodeClient.WriteOptions {
         var options = NodeClient.WriteOptions()
-        (options.site, options.ack, options.wait) = (place.site, ack, wait)
+        (options.site, options.ack, options.wait) = (siteOption.site, ack, wait)
         (options.idempotencyKey, options.isRetry) = (name, retry)
         return options
     }
 
     /// Warns and exits with 2 if the write did not reach the requested acknowledgement level.
-    static func check(_ answer: WriteView) throws {
-        guard !answer.reached else { return }
-        Console.complain(
-            "written, but the acknowledgement level \(answer.ack) was not reached in time; the write is on \(answer.durableOn.joined(separator: ", "))"
+    static func check(_ response: WriteView) throws {
+        guard !response.reached else { return }
+        Console.report(
+            "written, but the acknowledgement level \(response.ack) was not reached in time; the write is on \(response.durableOn.joined(separator: ", "))"
         )
         throw ExitCode(2)
     }
@@ -77,7 +77,7 @@ struct Put: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
@@ -104,14 +104,14 @@ struct Put: AsyncParsableCommand {
         options.ttl = ttl
         options.series = series
         let bytes = try Input.bytes(value)
-        let answer = try await connection.client().put(
+        let response = try await connection.client().put(
             namespace, key, body: bytes, contentType: type ?? Input.mediaType(of: bytes),
             options: options)
-        Console.line(answer.etags.first ?? "")
-        if let receipt = answer.numbers?.first ?? nil {
+        Console.line(response.etags.first ?? "")
+        if let receipt = response.numbers?.first ?? nil {
             Console.line("\(receipt.series) \(receipt.number)")
         }
-        try Durability.check(answer)
+        try Durability.check(response)
     }
 }
 
@@ -126,7 +126,7 @@ struct Delete: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
@@ -159,7 +159,7 @@ struct IncrementCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
@@ -167,10 +167,10 @@ struct IncrementCommand: AsyncParsableCommand {
     @Flag(help: "Reject a decrement that would take the counter below zero.") var floor = false
 
     func run() async throws {
-        let answer = try await connection.client().increment(
+        let response = try await connection.client().increment(
             namespace, key, by: amount, hasFloor: floor, options: durability.options(place))
-        if let value = answer.values?.first ?? nil { Console.line("\(value)") }
-        try Durability.check(answer)
+        if let value = response.values?.first ?? nil { Console.line("\(value)") }
+        try Durability.check(response)
     }
 }
 
@@ -189,7 +189,7 @@ struct PatchCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
+    @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
@@ -200,9 +200,9 @@ struct PatchCommand: AsyncParsableCommand {
     func run() async throws {
         var options = durability.options(place)
         options.ttl = ttl
-        let answer = try await connection.client().patch(
+        let response = try await connection.client().patch(
             namespace, key, patch: Input.bytes(patch), options: options)
-        Console.line(answer.etags.first ?? "")
-        try Durability.check(answer)
+        Console.line(response.etags.first ?? "")
+        try Durability.check(response)
     }
 }

@@ -31,7 +31,7 @@ struct Connection: ParsableArguments {
     }
 
     func client() throws -> NodeClient {
-        var client = NodeClient(try endpoint(), patience: .seconds(timeout))
+        var client = NodeClient(try endpoint(), timeout: .seconds(timeout))
         client.onWarning = { ServerWarnings.printOnce($0) }
         client.onPartial = { PartialResponses.note(missing: $0) }
         return client
@@ -71,7 +71,7 @@ struct Connection: ParsableArguments {
         case .development(let mesh): return .socket((mesh.runningNode ?? mesh.path) + "/admin.sock")
         case .context(let name, let context):
             if let host = context.ssh {
-                return .socket(try Tunnel.open(to: host, socket: context.remoteSocket))
+                return .socket(try SSHTunnel.open(to: host, socket: context.remoteSocket))
             }
             return try Self.http(
                 context.url ?? "", context.tokenFile, authority: context.authority,

@@ -28,7 +28,9 @@ extension Console {
     /// Makes the operator type `name` to confirm an irreversible action.
     ///
     /// - Parameter given: the value of `--confirm`, which replaces the prompt.
-    static func demand(_ name: String, given: String?, to act: String, allowsNoInput: Bool = false)
+    static func confirm(
+        _ name: String, given: String?, to action: String, allowsNoInput: Bool = false
+    )
         throws
     {
         if let given {
@@ -37,10 +39,10 @@ extension Console {
             }
             return
         }
-        StandardStream.errors.write("type '\(name)' to \(act): ".utf8)
-        let answer = readLine()
-        if answer == nil, allowsNoInput, isatty(STDIN_FILENO) == 0 { return }
-        guard answer?.stripped == name else {
+        StandardStream.errors.write("type '\(name)' to \(action): ".utf8)
+        let response = readLine()
+        if response == nil, allowsNoInput, isatty(STDIN_FILENO) == 0 { return }
+        guard response?.stripped == name else {
             throw Failure("not confirmed; nothing was done")
         }
     }

@@ -77,10 +77,10 @@ enum Console {
     /// Writes to standard output. Exits silently if the reader has closed the pipe.
     private static func put(_ bytes: some Sequence<UInt8>) {
         flushFrameStart()
-        let fault = StandardStream.output.write(bytes)
-        if fault == 0 { return }
-        if fault == EPIPE { Glibc.exit(128 + SIGPIPE) }
-        complain("cannot write to standard output: \(String(cString: strerror(fault)))")
+        let errorNumber = StandardStream.output.write(bytes)
+        if errorNumber == 0 { return }
+        if errorNumber == EPIPE { Glibc.exit(128 + SIGPIPE) }
+        report("cannot write to standard output: \(String(cString: strerror(errorNumber)))")
         Glibc.exit(1)
     }
 
@@ -95,15 +95,15 @@ enum Console {
     }
 
     /// Prints an error, a warning or a status message to standard error.
-    static func complain(_ text: String) {
+    static func report(_ text: String) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(\.visible)
-        let whole = "meshctl: \(lines.joined(separator: "\n  "))\n"
-        StandardStream.errors.write(whole.utf8)
+        let message = "meshctl: \(lines.joined(separator: "\n  "))\n"
+        StandardStream.errors.write(message.utf8)
     }
 
     /// Prints a notice about the chosen server or keys once, however often they are looked up.
     static func notice(_ text: String) {
-        if notices.withLock({ $0.insert(text).inserted }) { complain(text) }
+        if notices.withLock({ $0.insert(text).inserted }) { report(text) }
     }
 
     /// Writes bytes unchanged to a pipe, and with control characters escaped to a terminal.
@@ -163,10 +163,10 @@ enum Console {
     }
 
     /// Saturates instead of trapping, because the numbers come from an untrusted server.
-    static func sum(_ numbers: [UInt64]) -> UInt64 {
-        numbers.reduce(0) { sum, one in
-            let (value, isOver) = sum.addingReportingOverflow(one)
-            return isOver ? .max : value
+    static func saturatingSum(_ numbers: [UInt64]) -> UInt64 {
+        numbers.reduce(0) { sum, number in
+            let (value, overflows) = sum.addingReportingOverflow(number)
+            return overflows ? .max : value
         }
     }
 
@@ -177,9 +177,9 @@ enum Console {
 
     /// Formats a duration, such as `90s` or `3h`.
     static func age(_ seconds: Double?) -> String {
-        guard let told = seconds, told.isFinite else { return "-" }
+        guard let reported = seconds, reported.isFinite else { return "-" }
         // The value comes from a server, and must not overflow `Int`.
-        let seconds = min(max(told, 0), 1e12)
+        let seconds = min(max(reported, 0), 1e12)
         if seconds < 1 { return "\(Int(seconds * 1000))ms" }
         if seconds < 120 { return "\(Int(seconds))s" }
         if seconds < 7200 { return "\(Int(seconds / 60))m" }

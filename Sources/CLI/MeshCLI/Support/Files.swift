@@ -106,7 +106,7 @@ extension FileManager {
     func removeTemporary(_ path: String) {
         do { try removeItem(atPath: path) } catch {
             if fileExists(atPath: path) {
-                Console.complain("cannot remove \(path); delete it yourself")
+                Console.report("cannot remove \(path); delete it yourself")
             }
         }
     }

@@ -46,14 +46,14 @@ struct NamespaceScopes {
         }
         (self.gap, self.entries) = (gap, entries)
         scopes = entries.compactMap { Scope($0.scope) }
-        records = Console.sum(entries.map { UInt64(clamping: $0.records) })
+        records = Console.saturatingSum(entries.map { UInt64(clamping: $0.records) })
     }
 
     func recordCount(where isIncluded: (Scope) -> Bool) -> Int {
         let included: [ScopesView.Entry] = entries.filter {
             Scope($0.scope).map(isIncluded) ?? false
         }
-        return Int(clamping: Console.sum(included.map { UInt64(clamping: $0.records) }))
+        return Int(clamping: Console.saturatingSum(included.map { UInt64(clamping: $0.records) }))
     }
 
     /// Version 0.2.0 does not mark its digests as partial. It marks its conflicts, which need no

@@ -14,7 +14,7 @@ enum PartialResponses {
     /// Replaces "success" (0) and "not found" (4) with "degraded" (2) after a partial response.
     static func exitCode(replacing code: Int32) -> Int32 {
         guard code == 0 || code == 4, let missing = ranges.withLock({ $0 }) else { return code }
-        Console.complain(
+        Console.report(
             "the result leaves out the sites in \(missing) (run: meshctl partition list)")
         return 2
     }

@@ -10,7 +10,7 @@ import MeshProcess
 import Synchronization
 
 /// Forwards a local socket or port to another host through `ssh -L`.
-enum Tunnel {
+enum SSHTunnel {
     /// However meshctl exits, ssh's standard input closes. ssh then exits, and the shell cleans up.
     private static let script = """
         trap '' INT
@@ -77,10 +77,10 @@ enum Tunnel {
     /// It stays in this process group, so that ssh can ask questions at the terminal.
     ///
     /// - Returns: its standard output.
-    private static func start(_ words: [String]) throws -> SystemFile {
+    private static func start(_ arguments: [String]) throws -> SystemFile {
         let (input, output) = try (Subprocess.pipe(), Subprocess.pipe())
         _ = try Subprocess(
-            "/bin/sh", arguments: words,
+            "/bin/sh", arguments: arguments,
             streams: [STDIN_FILENO: input.reader, STDOUT_FILENO: output.writer])
         _ = Unmanaged.passRetained(input.writer)
         return output.reader

@@ -23,17 +23,19 @@ struct ExportAuthority: AsyncParsableCommand {
 
     func run() async throws {
         try Sodium.start()
-        let (source, copy): (KeyFolder, KeyFolder) = (try keys.folder(), KeyFolder(directory))
+        let (source, copy): (KeyDirectory, KeyDirectory) = (
+            try keys.folder(), KeyDirectory(directory)
+        )
         guard try copy.isEmpty else { throw Failure("\(directory) is not empty") }
         let certificate: [UInt8] = try source.read("tls.crt")
         let key: [UInt8] = try TLSAuthority.key(in: source)
         let passphrase: [UInt8] =
-            try passphraseFile.map(Passphrase.read) ?? Passphrase.askTwice(for: "the copy")
-        let sealed: [UInt8] = try SealedBytes.seal(key, under: passphrase)
+            try passphraseFile.map(Passphrase.read) ?? Passphrase.promptTwice(for: "the copy")
+        let encrypted: [UInt8] = try PassphraseBox.encrypt(key, under: passphrase)
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
-        try copy.write(sealed, "tls.key")
+        try copy.write(encrypted, "tls.key")
         try copy.write(certificate, "tls.crt")
         Console.line("wrote \(directory)/tls.crt and \(directory)/tls.key")
     }

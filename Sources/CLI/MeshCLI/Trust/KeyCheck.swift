@@ -8,7 +8,7 @@ import MeshTrust
 /// Compares a key directory with the mesh before a command uses it.
 struct KeyCheck: Sendable {
     private let use: KeyUse
-    private let folder: KeyFolder
+    private let folder: KeyDirectory
     private let root: RootDocument
     private let client: NodeClient
 
@@ -33,7 +33,7 @@ struct KeyCheck: Sendable {
                 throw Failure("\(problem). Its \(role.rawValue) key was retired; nothing was done")
             }
             guard use.tolerates(comparison) else { throw Failure("\(problem); nothing was done") }
-            Console.complain("! \(problem)")
+            Console.report("! \(problem)")
         }
         if use == .tickets { try checkSecret(against: view.secretEpoch) }
         if case .policy(let namespace) = use { try await followPolicy(of: namespace) }
@@ -46,7 +46,7 @@ struct KeyCheck: Sendable {
         {
             // The server itself refuses any other document that a retired key has signed.
             if use == .tickets {
-                Console.complain(
+                Console.report(
                     "! cannot check whether \(folder.path) is outdated: \(problem.detail)")
             }
             return nil
@@ -61,14 +61,14 @@ struct KeyCheck: Sendable {
         guard served - own < MeshSecrets.epochsMax else {
             throw Failure("\(problem). A server with that secret cannot link; nothing was done")
         }
-        Console.complain("! \(problem)")
+        Console.report("! \(problem)")
     }
 
     /// Another copy of the directory may have signed the current policy with a faster clock.
     private func followPolicy(of namespace: String) async throws {
         guard let current = try await client.currentPolicy(of: namespace),
             (try? PolicyDocument(decoding: current.encoded, root: root)) != nil,
-            current.stands(under: root)
+            current.isValid(under: root)
         else { return }
         try SigningClock(.policy, in: folder).advance(to: current.created)
     }

@@ -10,7 +10,7 @@ import MeshTrust
 
 /// A command that signs does not trust the connected server. It accepts only what the mesh's keys
 /// have signed, or what the operator has seen and confirmed. See the article `TrustDocuments`.
-extension KeyFolder {
+extension KeyDirectory {
     /// Fetches a server's certificates and verifies them against the directory's root document.
     ///
     /// - Throws: if the response is about a server other than `subject`.

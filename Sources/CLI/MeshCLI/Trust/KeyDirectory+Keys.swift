@@ -9,18 +9,18 @@ import MeshTrust
 ///
 /// A key is matched by its public key as well as its file name, because an interrupted rotation
 /// leaves the old and the new key side by side.
-extension KeyFolder {
+extension KeyDirectory {
     /// The root document, with its allowlist of the signatures by retired keys that remain valid.
     func root() throws -> RootDocument {
         do {
             let root = try RootDocument(decoding: try read("root"))
-            guard let name = root.honoursFile else { return root }
-            let whole = try root.with(try Honours(decoding: try read(name)))
-            guard whole.isWhole else {
+            guard let name = root.allowlistFile else { return root }
+            let complete = try root.with(try Allowlist(decoding: try read(name)))
+            guard complete.hasAllowlist else {
                 throw Failure(
                     "\(path)/\(name) does not match the root document; restore it from a backup")
             }
-            return whole
+            return complete
         } catch let error as TrustError {
             throw Failure("\(path)/root: \(error)")
         }
@@ -28,7 +28,7 @@ extension KeyFolder {
 
     /// Writes the allowlist first, because the root document is incomplete without it.
     func write(_ root: RootDocument) throws {
-        if let name = root.honoursFile { try write(root.honours.encoded, name) }
+        if let name = root.allowlistFile { try write(root.allowlist.encoded, name) }
         try write(root.encoded, "root")
     }
 
@@ -79,15 +79,15 @@ extension KeyFolder {
 
     /// Finds the role's newest key file whose public key is in `publicKeys`.
     func key(
-        _ role: String, among named: [Bytes32]
+        _ role: String, among publicKeys: [Bytes32]
     ) throws -> (key: SigningKey, file: String) {
-        let files = try names(of: role)
+        let files = try keyFileNames(of: role)
         for file in files {
             guard let seed = Bytes32(try readSecret(file)) else {
                 throw Failure("\(path)/\(file) is not a valid key file; restore it from a backup")
             }
             let key = SigningKey(seed: seed, isGuarded: true)
-            if named.contains(key.publicKey.id) { return (key, file) }
+            if publicKeys.contains(key.publicKey.id) { return (key, file) }
         }
         throw Failure(
             files.isEmpty
@@ -97,7 +97,7 @@ extension KeyFolder {
     }
 
     /// The names of a role's key files, newest first.
-    func names(of role: String) throws -> [String] {
+    func keyFileNames(of role: String) throws -> [String] {
         let all = try FileManager.default.names(in: path)
         func version(_ name: String) -> Int? {
             if name == "\(role).key" { return 1 }

@@ -15,7 +15,7 @@ import MeshTrust
 ///
 /// It holds the mesh's private keys, the root document that lists their public keys, and a record
 /// of what they have signed. Servers do not need it.
-struct KeyFolder {
+struct KeyDirectory {
     let path: String
 
     init(_ path: String) { self.path = path }
@@ -54,14 +54,14 @@ struct KeyFolder {
     }
 
     /// Signs a namespace's policy with the enrol key.
-    func define(
+    func signPolicy(
         _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention
     ) throws -> PolicyDocument {
         try Sodium.start()
         let root = try root()
         let key = try enrolKey(of: root)
         return PolicyDocument(
-            of: namespace, policy, acknowledged: acknowledged, retention: retention,
+            of: namespace, policy, ackLevel: acknowledged, retention: retention,
             created: try nextPolicyTime(),
             key: key, mesh: root.meshID)
     }
@@ -72,7 +72,7 @@ struct KeyFolder {
         let (clock, now) = (SigningClock(.policy, in: self), SigningClock.now)
         let time: UInt64 = try clock.last().map { max(now, $0 + 1) } ?? now
         if time > now + 86_400_000 {
-            Console.complain(
+            Console.report(
                 "the previous policy has a timestamp in the future; this policy gets a later one so that it takes effect"
             )
         }
@@ -84,14 +84,14 @@ struct KeyFolder {
     func readSecret(_ name: String) throws -> [UInt8] {
         let file = "\(path)/\(name)"
         let bytes: [UInt8]
-        do { bytes = try DataDirectory.readSecret(file, isBrought: true) } catch {
+        do { bytes = try DataDirectory.readSecret(file, isUserSupplied: true) } catch {
             throw Failure("\(error)")
         }
-        return try Passphrase.open(bytes, file)
+        return try Passphrase.decrypt(bytes, file)
     }
 
     /// Writes a key or a secret, encrypted if a passphrase was chosen or used earlier in this run.
     func writeSecret(_ bytes: [UInt8], _ name: String) throws {
-        try write(try Passphrase.seal(bytes), name)
+        try write(try Passphrase.encrypt(bytes), name)
     }
 }

@@ -38,11 +38,11 @@ struct KeysCommand: AsyncParsableCommand {
             let current = root.current
             Console.line("mesh:     \(root.name) (\(root.meshID))")
             Console.line("version:  \(root.version), created \(Console.date(current.created))")
-            let stands =
+            let retiredSummary =
                 root.versions.count == 1
                 ? "none"
-                : "their signatures remain valid on \(Console.count(root.honours.count, "document"))"
-            Console.line("retired:  \(stands)")
+                : "their signatures remain valid on \(Console.count(root.allowlist.count, "document"))"
+            Console.line("retired:  \(retiredSummary)")
             let secret = Result { try folder.secrets(of: root).newest.epoch }
             Console.line("secret:   " + Self.text { "epoch \(try secret.get())" })
             let held = try folder.signingKeys("root-").filter {
@@ -51,8 +51,12 @@ struct KeysCommand: AsyncParsableCommand {
             Console.line(
                 "root:     \(current.threshold) of \(current.rootKeys.count) must sign; \(held.count) found in \(folder.path)"
             )
-            for (role, named) in [("enrol", current.enrolKeys), ("revoke", current.revokeKeys)] {
-                let text = Self.text { "\(folder.path)/\(try folder.key(role, among: named).file)" }
+            for (role, publicKeys) in [
+                ("enrol", current.enrolKeys), ("revoke", current.revokeKeys),
+            ] {
+                let text = Self.text {
+                    "\(folder.path)/\(try folder.key(role, among: publicKeys).file)"
+                }
                 Console.line("\(role):".padded(to: 10) + text)
             }
             do {
@@ -103,32 +107,32 @@ struct KeysCommand: AsyncParsableCommand {
             try Sodium.start()
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let root = try folder.root()
-            try await client.take(root, within: connection.timeout)
+            try await client.install(root, within: connection.timeout)
             guard FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret") else {
                 return
             }
             guard try await connection.reachesAdminSocket(client) else {
-                return Console.complain("the mesh secret was not sent; that needs the admin socket")
+                return Console.report("the mesh secret was not sent; that needs the admin socket")
             }
-            try await client.take(try folder.secrets(of: root), within: connection.timeout)
+            try await client.install(try folder.secrets(of: root), within: connection.timeout)
         }
     }
 }
 
 extension NodeClient {
     /// Submits a root document, and waits until the server uses it.
-    func take(_ root: RootDocument, within seconds: Int) async throws {
-        let answer = try await minimalRoot(submitting: root.carried)
-        guard answer.isNew == true else {
-            return Console.complain("the server already has version \(root.version)")
+    func install(_ root: RootDocument, within seconds: Int) async throws {
+        let response = try await minimalRoot(submitting: root.bundle)
+        guard response.isNew == true else {
+            return Console.report("the server already has version \(root.version)")
         }
         try await wait(
             "the server accepted version \(root.version)", seconds: seconds,
-            reachesStandby: answer.reachesStandby == true
+            reachesStandby: response.reachesStandby == true
         ) {
             $0.version >= root.version
         }
-        Console.complain(
+        Console.report(
             "the server now has version \(root.version) of the root document and will replicate it to its peers"
         )
     }
@@ -137,13 +141,13 @@ extension NodeClient {
     ///
     /// - Returns: the changes that the server accepted as new.
     @discardableResult
-    func take(_ secrets: MeshSecrets, within seconds: Int) async throws -> [SecretDocument] {
+    func install(_ secrets: MeshSecrets, within seconds: Int) async throws -> [SecretDocument] {
         var epoch: UInt32 = try await minimalRoot().secretEpoch
         var accepted: [SecretDocument] = []
         for change in secrets.changes where change.secret.epoch > epoch {
             let next: UInt32 = change.secret.epoch
             // A server that has a change from a peer reports the old epoch until it restarts.
-            let response: SecretView = try await bring(secret: change.encoded)
+            let response: SecretView = try await submit(secret: change.encoded)
             if response.isNew {
                 try await wait(
                     "the server accepted the secret of epoch \(next)", seconds: seconds,
@@ -159,7 +163,7 @@ extension NodeClient {
             }
             epoch = next
         }
-        Console.complain(
+        Console.report(
             accepted.isEmpty
                 ? "the server already has the secret of epoch \(epoch)"
                 : "the server now has the secret of epoch \(epoch) and will replicate it to its peers"
@@ -172,19 +176,19 @@ extension NodeClient {
     /// A standby may take over during the restart. This host then becomes the standby and opens
     /// no port, so the copy in their database has to serve as the confirmation.
     private func wait(
-        _ done: String, seconds: Int, reachesStandby: Bool, _ holds: (RootView) -> Bool
+        _ done: String, seconds: Int, reachesStandby: Bool, _ isApplied: (RootView) -> Bool
     ) async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
         var view: RootView?
         while ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(200))
             view = try? await minimalRoot()
-            if let view, holds(view) { return }
+            if let view, isApplied(view) { return }
         }
         guard reachesStandby, view == nil else {
             throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
         }
-        Console.complain(
+        Console.report(
             "! \(done) and stored it in PostgreSQL, so it applies on whichever host holds the lease. This host no longer responds, as after a takeover; check with 'meshctl keys status' on the standby's host"
         )
     }
@@ -268,48 +272,51 @@ extension KeysCommand {
             let root = try folder.root()
             let client = try connection.client()
             if role == .secret { return try await changeSecret(folder, root, client: client) }
-            var survey = try await look(client, folder, root: root)
-            try await review(survey, at: client)
+            var plan = try await makePlan(client, folder, root: root)
+            try await review(plan, at: client)
             if dryRun { return }
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
-                try Console.demand(root.name, given: confirm, to: "retire the \(role.rawValue) key")
+                try Console.confirm(
+                    root.name, given: confirm, to: "retire the \(role.rawValue) key")
                 // Documents that arrived while the prompt was waiting need confirmation too.
-                let now = try await look(client, folder, root: root)
-                if now.stands == survey.stands { break }
-                survey = now
+                let latest = try await makePlan(client, folder, root: root)
+                if latest.allowlist == plan.allowlist { break }
+                plan = latest
                 Console.line("The server's state changed while waiting for confirmation:")
-                try await review(survey, at: client)
+                try await review(plan, at: client)
                 if confirm != nil {
                     throw Failure("nothing was done; review the changes and run the command again")
                 }
             }
-            let next = try successor(of: root, keeping: survey.stands, signers: signers, in: folder)
+            let next = try successor(
+                of: root, keeping: plan.allowlist, signers: signers, in: folder)
             try folder.write(next)
-            Console.complain(
+            Console.report(
                 "wrote version \(next.version) of the root document to \(folder.path)/root")
-            try await client.take(next, within: connection.timeout)
+            try await client.install(next, within: connection.timeout)
         }
 
-        private func review(_ survey: Survey, at client: NodeClient) async throws {
-            survey.show()
-            try await RotationCapacity(count: survey.stands.count, root: survey.root)
+        private func review(_ plan: RotationPlan, at client: NodeClient) async throws {
+            plan.show()
+            try await RotationCapacity(count: plan.allowlist.count, root: plan.root)
                 .check(at: client, isForced: force)
         }
 
-        private func look(
-            _ client: NodeClient, _ folder: KeyFolder, root: RootDocument
-        ) async throws -> Survey {
-            var survey = Survey(
-                role, root: root, issued: try folder.issuedTickets(), takesAll: all, also: also,
-                except: except)
-            try await survey.look(client, folder)
-            if let fault = survey.fault { throw Failure(fault) }
-            return survey
+        private func makePlan(
+            _ client: NodeClient, _ folder: KeyDirectory, root: RootDocument
+        ) async throws -> RotationPlan {
+            var plan = RotationPlan(
+                role, root: root, issued: try folder.issuedTickets(), keepsAll: all,
+                inclusions: also,
+                exclusions: except)
+            try await plan.collect(client, folder)
+            if let fault = plan.usageError { throw Failure(fault) }
+            return plan
         }
 
         private func changeSecret(
-            _ folder: KeyFolder, _ root: RootDocument, client: NodeClient
+            _ folder: KeyDirectory, _ root: RootDocument, client: NodeClient
         ) async throws {
             if !dryRun, try await !connection.reachesAdminSocket(client) {
                 throw Failure(
@@ -328,18 +335,19 @@ extension KeysCommand {
                 try history.verify(served: served, by: ServerSecrets(connection))
             }
             if own < served {
-                Console.complain(
+                Console.report(
                     "! \(SecretHistory.problem(in: folder.path, epoch: own, served: served)). The new secret will follow the server's"
                 )
             }
             if dryRun { return Console.line("the mesh secret is at epoch \(max(own, served))") }
-            try Console.demand(root.name, given: confirm, to: "rotate the mesh secret")
+            try Console.confirm(root.name, given: confirm, to: "rotate the mesh secret")
             let change: SecretDocument = try history.rotate(after: served)
             let epoch: UInt32 = change.secret.epoch
             try history.save()
-            Console.complain("wrote the secret of epoch \(epoch) to \(folder.path)/secrets")
+            Console.report("wrote the secret of epoch \(epoch) to \(folder.path)/secrets")
             guard
-                try await client.take(history.secrets, within: connection.timeout).contains(change)
+                try await client.install(history.secrets, within: connection.timeout).contains(
+                    change)
             else {
                 throw Failure(
                     "the server did not accept the new secret, because it has another of epoch \(epoch) or refused an earlier one; run 'meshctl keys refresh', and rotate again"
@@ -353,14 +361,14 @@ extension KeysCommand {
 extension KeysCommand.Rotate {
     /// Creates the role's new keys, and signs the version of the root document that names them.
     private func successor(
-        of root: RootDocument, keeping stands: Set<Digest>, signers: [SigningKey],
-        in folder: KeyFolder
+        of root: RootDocument, keeping allowlist: Set<Digest>, signers: [SigningKey],
+        in folder: KeyDirectory
     ) throws -> RootDocument {
         let (number, current) = (root.version + 1, root.current)
         var signers = signers
         var (roots, enrol, revoke) = (current.rootKeys, current.enrolKeys, current.revokeKeys)
         func make(_ name: String) throws -> SigningKey {
-            let key = try KeyFolder.newKey()
+            let key = try KeyDirectory.newKey()
             try folder.writeSecret(key.seed.array, name)
             return key
         }
@@ -377,7 +385,7 @@ extension KeysCommand.Rotate {
         do {
             return try root.next(
                 created: now, threshold: current.threshold, roots: roots, enrol: enrol,
-                revoke: revoke, honours: Honours(stands), signers: signers)
+                revoke: revoke, allowlist: Allowlist(allowlist), signers: signers)
         } catch {
             throw Failure("\(error)")
         }

@@ -15,15 +15,15 @@ struct KeysOption: ParsableArguments {
     /// Finds the directory.
     ///
     /// - Parameter connection: the server that receives what is signed; nil for an offline command.
-    func folder(for connection: Connection? = nil) throws -> KeyFolder {
+    func folder(for connection: Connection? = nil) throws -> KeyDirectory {
         let environment: [String: String] = ProcessInfo.processInfo.environment
-        if let keys { return KeyFolder(keys) }
-        if let path = environment["MESH_KEYS"], !path.isEmpty { return KeyFolder(path) }
-        if let path = try Self.keys(ofServer: connection) { return KeyFolder(path) }
-        if FileManager.default.fileExists(atPath: "keys") { return KeyFolder("keys") }
+        if let keys { return KeyDirectory(keys) }
+        if let path = environment["MESH_KEYS"], !path.isEmpty { return KeyDirectory(path) }
+        if let path = try Self.keys(ofServer: connection) { return KeyDirectory(path) }
+        if FileManager.default.fileExists(atPath: "keys") { return KeyDirectory("keys") }
         if case .development(let mesh) = try Target(context: connection?.context) {
             Console.notice("using the keys of the development mesh")
-            return KeyFolder(mesh.keys)
+            return KeyDirectory(mesh.keys)
         }
         throw Failure(
             "this command needs the mesh's keys: give --keys DIR, set $MESH_KEYS, add --keys to the context, or run it beside ./keys",

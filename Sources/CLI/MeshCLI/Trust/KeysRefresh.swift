@@ -53,10 +53,10 @@ struct KeysRefresh: AsyncParsableCommand {
         }
         for problem in problems { Console.line("! \(problem)") }
         guard problems.isEmpty else { throw Failure("\(folder.path) is still outdated", code: 2) }
-        Console.complain("\(folder.path) is up to date with the connected server")
+        Console.report("\(folder.path) is up to date with the connected server")
     }
 
-    private func refreshRoot(in folder: KeyFolder, from view: RootView) throws -> RootDocument {
+    private func refreshRoot(in folder: KeyDirectory, from view: RootView) throws -> RootDocument {
         let own: RootDocument = try folder.root()
         switch RootComparison(own, view) {
         case .unrelated(let reason): throw Failure("\(reason); nothing was done")
@@ -80,7 +80,7 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     /// Reports each role for which the directory holds only retired keys.
-    private func missingKeys(in folder: KeyFolder, root: RootDocument) throws -> [String] {
+    private func missingKeys(in folder: KeyDirectory, root: RootDocument) throws -> [String] {
         try [KeyUse.Role.enrol, .revoke, .root].compactMap { role in
             let held: [Bytes32] = try folder.signingKeys(role.rawValue).map(\.publicKey.id)
             guard !held.isEmpty, Set(held).isDisjoint(with: role.keys(in: root)) else { return nil }
@@ -91,16 +91,17 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     private func missingPublishKeys(
-        in folder: KeyFolder, root: RootDocument, _ client: NodeClient
+        in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
         var problems: [String] = []
         let channels: [String] = try folder.channels()
         guard !channels.isEmpty else { return [] }
-        let fleet = try await FleetCharters(of: channels, at: client, root: root)
+        let fleet = try await FleetDelegations(of: channels, at: client, root: root)
         problems += fleet.gaps
         for channel in channels {
-            guard let epoch = fleet.charters.filter({ $0.channel == channel }).map(\.epoch).max(),
-                epoch > (try folder.charter(channel)?.epoch ?? 0)
+            guard
+                let epoch = fleet.delegations.filter({ $0.channel == channel }).map(\.epoch).max(),
+                epoch > (try folder.delegation(channel)?.epoch ?? 0)
             else { continue }
             let prefix: String = "publish-\(channel)-\(epoch)-"
             guard try folder.signingKeys(prefix).isEmpty else { continue }
@@ -112,7 +113,7 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     private func refreshSecrets(
-        in folder: KeyFolder, root: RootDocument, served: UInt32
+        in folder: KeyDirectory, root: RootDocument, served: UInt32
     ) throws -> [String] {
         var history: SecretHistory = try SecretHistory(folder, root: root)
         let old: MeshSecrets = history.secrets
@@ -133,13 +134,13 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     private func refreshTickets(
-        in folder: KeyFolder, root: RootDocument, _ client: NodeClient
+        in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
         let recorded: Set<Digest> = Set(try folder.issuedTickets().compactMap(\.document))
         let (certificates, missing) = try await PartitionClients(allowingGaps: client)
             .reachableCertificates(under: root)
         let gaps: [String] = missing.map { "some tickets were not fetched, because \($0.message)" }
-        let servers: [EnrolmentEntry] = certificates.filter(\.stands).map {
+        let servers: [EnrolmentEntry] = certificates.filter(\.isTrusted).map {
             EnrolmentEntry($0, recorded: recorded, root: root)
         }
         let included: Set<String> = try EnrolmentEntry.identifiers(of: include, among: servers)
@@ -156,7 +157,7 @@ struct KeysRefresh: AsyncParsableCommand {
                 Console.line("  \(server.id.prefix(8))  \(server.name), issued \(date)")
             }
             if all {
-                try Console.demand(root.name, given: confirm, to: "record their tickets as yours")
+                try Console.confirm(root.name, given: confirm, to: "record their tickets as yours")
                 unconfirmed = []
             }
         }
@@ -166,7 +167,7 @@ struct KeysRefresh: AsyncParsableCommand {
             .filter { seen.insert($0.document).inserted }
         if let newest = added.map(\.created).max() {
             try SigningClock(.ticket, in: folder).advance(to: newest)
-            try folder.note(added)
+            try folder.recordIssued(added)
         }
         Console.line("tickets:  \(added.count) added")
         guard !refused.isEmpty else { return gaps }

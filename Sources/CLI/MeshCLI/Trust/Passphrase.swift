@@ -14,60 +14,60 @@ enum Passphrase {
     static let variable = "MESH_PASSPHRASE_FILE"
 
     /// The passphrase that was last chosen or accepted. New keys are encrypted with it too.
-    private static let known = Mutex<[UInt8]?>(nil)
+    private static let cached = Mutex<[UInt8]?>(nil)
 
     /// Obtains the passphrase for a new key directory.
     ///
     /// - Returns: false if there is neither a passphrase file nor a terminal.
     static func choose() throws -> Bool {
-        if let told = try fromFile() {
-            known.withLock { $0 = told }
+        if let passphrase = try fromFile() {
+            cached.withLock { $0 = passphrase }
             return true
         }
         guard isatty(STDIN_FILENO) == 1 else { return false }
-        let first = try askTwice(for: "the keys")
-        known.withLock { $0 = first }
+        let first = try promptTwice(for: "the keys")
+        cached.withLock { $0 = first }
         return true
     }
 
     /// Prompts for a new passphrase.
-    static func askTwice(for subject: String) throws -> [UInt8] {
-        let first = try ask("passphrase for \(subject): ")
-        guard first.count >= SealedBytes.passphraseBytesMin else {
+    static func promptTwice(for subject: String) throws -> [UInt8] {
+        let first = try readHidden("passphrase for \(subject): ")
+        guard first.count >= PassphraseBox.passphraseBytesMin else {
             throw Failure(
-                "the passphrase must have at least \(SealedBytes.passphraseBytesMin) bytes; five random words make a good one"
+                "the passphrase must have at least \(PassphraseBox.passphraseBytesMin) bytes; five random words make a good one"
             )
         }
-        guard try ask("repeat the passphrase: ") == first else {
+        guard try readHidden("repeat the passphrase: ") == first else {
             throw Failure("the passphrases do not match; nothing was created")
         }
         return first
     }
 
     /// Encrypts a secret with the cached passphrase, or returns it unchanged if there is none.
-    static func seal(_ secret: [UInt8]) throws -> [UInt8] {
-        guard let known = known.withLock({ $0 }) else { return secret }
-        do { return try SealedBytes.seal(secret, under: known) } catch {
+    static func encrypt(_ secret: [UInt8]) throws -> [UInt8] {
+        guard let cached = cached.withLock({ $0 }) else { return secret }
+        do { return try PassphraseBox.encrypt(secret, under: cached) } catch {
             throw Failure("cannot encrypt the keys: \(error)")
         }
     }
 
     /// Decrypts the content of a key file, or returns it unchanged if it is not encrypted.
-    static func open(_ bytes: [UInt8], _ path: String) throws -> [UInt8] {
-        guard SealedBytes.isSealed(bytes) else { return bytes }
-        if let known = known.withLock({ $0 }),
-            let secret = try? SealedBytes.open(bytes, with: known)
+    static func decrypt(_ bytes: [UInt8], _ path: String) throws -> [UInt8] {
+        guard PassphraseBox.isEncrypted(bytes) else { return bytes }
+        if let cached = cached.withLock({ $0 }),
+            let secret = try? PassphraseBox.decrypt(bytes, with: cached)
         {
             return secret
         }
-        guard let passphrase = try fromFile() ?? atTerminal(path) else {
+        guard let passphrase = try fromFile() ?? promptIfTerminal(path) else {
             throw Failure(
                 "\(path) is encrypted: run this on a terminal, or set $\(variable) to a file that contains the passphrase"
             )
         }
         do {
-            let secret = try SealedBytes.open(bytes, with: passphrase)
-            known.withLock { $0 = passphrase }
+            let secret = try PassphraseBox.decrypt(bytes, with: passphrase)
+            cached.withLock { $0 = passphrase }
             return secret
         } catch {
             throw Failure("\(path): \(error)")
@@ -81,41 +81,41 @@ enum Passphrase {
     /// Reads the first line of a file that only its owner may read.
     static func read(from path: String) throws -> [UInt8] {
         let bytes: [UInt8]
-        do { bytes = try DataDirectory.readSecret(path, isBrought: true) } catch {
+        do { bytes = try DataDirectory.readSecret(path, isUserSupplied: true) } catch {
             throw Failure("\(error)")
         }
         let line = Array(bytes.prefix { $0 != 10 && $0 != 13 })
-        guard line.count >= SealedBytes.passphraseBytesMin else {
+        guard line.count >= PassphraseBox.passphraseBytesMin else {
             throw Failure(
-                "\(path): the passphrase on the first line must have at least \(SealedBytes.passphraseBytesMin) bytes"
+                "\(path): the passphrase on the first line must have at least \(PassphraseBox.passphraseBytesMin) bytes"
             )
         }
         return line
     }
 
     /// Prompts for a passphrase; nil if standard input is not a terminal.
-    static func atTerminal(_ path: String) throws -> [UInt8]? {
+    static func promptIfTerminal(_ path: String) throws -> [UInt8]? {
         guard isatty(STDIN_FILENO) == 1 else { return nil }
-        return try ask("passphrase for \(path): ")
+        return try readHidden("passphrase for \(path): ")
     }
 
     /// The byte that Ctrl-C sends.
     private static let interrupt: UInt8 = 3
 
     /// Reads a line with echo turned off.
-    private static func ask(_ prompt: String) throws -> [UInt8] {
+    private static func readHidden(_ prompt: String) throws -> [UInt8] {
         StandardStream.errors.write(prompt.visible.utf8)
-        var shown = termios()
-        guard tcgetattr(STDIN_FILENO, &shown) == 0 else {
+        var original = termios()
+        guard tcgetattr(STDIN_FILENO, &original) == 0 else {
             throw Failure("cannot prompt for the passphrase: standard input is not a terminal")
         }
-        var hidden = shown
+        var noEcho = original
         // Ctrl-C ends the line instead of killing the process, so that echo is always restored.
-        hidden.c_lflag &= ~tcflag_t(ECHO | ISIG)
-        withUnsafeMutableBytes(of: &hidden.c_cc) { $0[Int(VEOL)] = interrupt }
-        tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden)
+        noEcho.c_lflag &= ~tcflag_t(ECHO | ISIG)
+        withUnsafeMutableBytes(of: &noEcho.c_cc) { $0[Int(VEOL)] = interrupt }
+        tcsetattr(STDIN_FILENO, TCSAFLUSH, &noEcho)
         defer {
-            tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown)
+            tcsetattr(STDIN_FILENO, TCSAFLUSH, &original)
             StandardStream.errors.write("\n".utf8)
         }
         guard let line = readLine(), !line.isEmpty, line.utf8.last != interrupt else {

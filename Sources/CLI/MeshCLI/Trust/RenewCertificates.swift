@@ -66,12 +66,12 @@ struct RenewCertificates: AsyncParsableCommand {
         Console.table(SiteRenewer.header, renewer.rows, noHeaders: false)
         let failures: [String] =
             renewer.failures + unseen.sorted().map { "found no server of site '\($0)'" }
-        for message in renewer.notices + failures { Console.complain(message) }
+        for message in renewer.notices + failures { Console.report(message) }
         if !failures.isEmpty { throw ExitCode(2) }
     }
 
     private func makeRenewer() throws -> SiteRenewer {
-        let folder: KeyFolder = try keys.folder(for: connection)
+        let folder: KeyDirectory = try keys.folder(for: connection)
         let pem: [UInt8] = try folder.read("tls.crt")
         let authority: X509Certificate
         do { authority = try X509Certificate(pem: pem) } catch {

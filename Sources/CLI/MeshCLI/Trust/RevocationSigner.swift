@@ -11,7 +11,7 @@ import MeshTrust
 /// A revocation has a cutoff for each of that server's logs. Writes up to the cutoff remain valid,
 /// and later ones are discarded. The connected server proposes the cutoffs in a plan.
 struct RevocationSigner {
-    let folder: KeyFolder
+    let folder: KeyDirectory
     let reason: String
     /// Whether other servers that joined with the same ticket remain members.
     var keepsTicket = false
@@ -19,9 +19,9 @@ struct RevocationSigner {
     var erases = false
 
     /// Converts the plan to cutoffs. Only their format can be checked; the values are trusted.
-    func cuts(of plan: RevocationPlanView) throws -> [Revocation.Cut] {
-        let cuts = try plan.logs.filter { $0.through > 0 }.map { log -> Revocation.Cut in
-            guard let scope = Scope(log.scope), let life = UInt64(log.life, radix: 16) else {
+    func cutoffs(of plan: RevocationPlanView) throws -> [Revocation.Cutoff] {
+        let cutoffs = try plan.logs.filter { $0.through > 0 }.map { log -> Revocation.Cutoff in
+            guard let scope = Scope(log.scope), let generation = UInt64(log.life, radix: 16) else {
                 throw Failure(
                     "the server's revocation plan has an invalid log: scope '\(log.scope)', writer generation '\(log.life)'"
                 )
@@ -33,25 +33,26 @@ struct RevocationSigner {
                 throw Failure(
                     "the server's revocation plan has invalid commit lists for \(log.scope)")
             }
-            return Revocation.Cut(
-                scope: scope, life: Life(life), through: log.through, lists: lists)
+            return Revocation.Cutoff(
+                scope: scope, generation: WriterGeneration(generation), through: log.through,
+                lists: lists)
         }
-        return cuts.sorted()
+        return cutoffs.sorted()
     }
 
     /// Signs the revocation, split into several documents if the server has many logs.
-    func sign(_ cuts: [Revocation.Cut], of victim: [Certificate]) throws -> [Revocation] {
+    func sign(_ cutoffs: [Revocation.Cutoff], of target: [Certificate]) throws -> [Revocation] {
         let (key, mesh) = try folder.revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        guard let node = victim.first?.node else {
+        guard let node = target.first?.node else {
             throw Failure("cannot sign a revocation without the server's certificate")
         }
         // Cancelling its tickets prevents anybody from joining with a copy.
-        let tickets = Set(victim.map(\.ticket.serial)).prefix(Revocation.serialsMax)
+        let tickets = Set(target.map(\.ticket.serial)).prefix(Revocation.serialsMax)
         let serials = keepsTicket ? [] : Array(tickets)
-        return Revocation.shares(of: cuts, reason: reason).map { share in
+        return Revocation.parts(of: cutoffs, reason: reason).map { share in
             Revocation(
-                of: node, created: now, reason: reason, span: share.span, cuts: share.cuts,
+                of: node, created: now, reason: reason, span: share.span, cutoffs: share.cutoffs,
                 serials: serials, key: key, mesh: mesh)
         }
     }
@@ -59,14 +60,14 @@ struct RevocationSigner {
     /// Submits the documents of one revocation. Each takes effect independently.
     ///
     /// - Returns: whether any was new to the server.
-    func bring(
+    func submit(
         _ revocations: [Revocation], of name: String, to client: NodeClient
     ) async throws -> Bool {
         var isNew = false
-        for (place, revocation) in revocations.enumerated() {
+        for (index, revocation) in revocations.enumerated() {
             do { isNew = try await client.revoke(revocation.encoded).isNew || isNew } catch {
-                if place == 0 { throw error }
-                let left = revocations.count - place
+                if index == 0 { throw error }
+                let left = revocations.count - index
                 throw Failure(
                     "\(name) is revoked, but \(left) of the \(revocations.count) documents that list its retained writes were not accepted (\(error)); run 'meshctl revoke \(revocation.node)' again with the same options"
                 )
@@ -76,8 +77,8 @@ struct RevocationSigner {
     }
 
     /// Fails if the revocation would discard all of the server's writes, unless `erases` is set.
-    func refuseEmpty(_ cuts: [Revocation.Cut], of name: String) throws {
-        guard cuts.isEmpty, !erases else { return }
+    func refuseEmpty(_ cutoffs: [Revocation.Cutoff], of name: String) throws {
+        guard cutoffs.isEmpty, !erases else { return }
         throw Failure(
             "all writes of '\(name)' would be discarded, because the connected server reports none; use another server (--url), or give --erase if you intend this"
         )

@@ -39,9 +39,9 @@ enum RootComparison {
     private static func verified(_ view: RootView, mesh: MeshID) -> RootDocument? {
         var reader: WireReader = WireReader(Hex.decode(view.document) ?? [])
         guard let chain = try? reader.long("root document", limit: RootDocument.chainBytesMax),
-            let list = try? reader.long("retained signatures", limit: Honours.countMax * 32),
+            let list = try? reader.long("retained signatures", limit: Allowlist.countMax * 32),
             let root = try? RootDocument(
-                decoding: chain, honours: Honours(decoding: list), of: mesh),
+                decoding: chain, allowlist: Allowlist(decoding: list), of: mesh),
             root.version == view.version
         else { return nil }
         return root

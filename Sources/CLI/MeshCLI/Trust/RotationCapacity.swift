@@ -7,7 +7,7 @@ import MeshTrust
 /// Checks that all servers can read a key rotation's allowlist: the list of documents whose
 /// signature by the retired key remains valid. Old versions accept fewer entries.
 struct RotationCapacity {
-    private static let legacyReleases: Set<String> = ["0.1.0", "0.2.0"]
+    private static let legacyVersions: Set<String> = ["0.1.0", "0.2.0"]
 
     /// How many documents the rotation keeps.
     let count: Int
@@ -15,19 +15,20 @@ struct RotationCapacity {
 
     /// Lists the servers that would be cut off, and throws if there are any, unless forced.
     func check(at client: NodeClient, isForced: Bool) async throws {
-        guard count <= Honours.countMax else {
+        guard count <= Allowlist.countMax else {
             throw Failure(
-                "\(count) documents would remain valid, but the limit is \(Honours.countMax); leave some out with --exclude"
+                "\(count) documents would remain valid, but the limit is \(Allowlist.countMax); leave some out with --exclude"
             )
         }
         // After one large rotation, the next cuts off no further server.
-        guard count > Honours.legacyCountMax, root.honours.count <= Honours.legacyCountMax else {
+        guard count > Allowlist.legacyCountMax, root.allowlist.count <= Allowlist.legacyCountMax
+        else {
             return
         }
         let cause: String =
-            "this rotation keeps \(count) documents, and releases before 0.3.0 can read only \(Honours.legacyCountMax)"
+            "this rotation keeps \(count) documents, and releases before 0.3.0 can read only \(Allowlist.legacyCountMax)"
         let status: StatusView = try await client.status()
-        guard !Self.legacyReleases.contains(status.version) else {
+        guard !Self.legacyVersions.contains(status.version) else {
             throw Failure("\(cause); nothing was done. Upgrade the connected server first")
         }
         guard status.role == "central" || isForced else {
@@ -58,7 +59,7 @@ struct RotationCapacity {
         for client in partitions.all { peers += try await client.peers().peers }
         return Dictionary(grouping: peers, by: \.id).values.compactMap { views -> String? in
             let versions: [String] = views.compactMap(\.version)
-            guard let peer = views.first, versions.allSatisfy(legacyReleases.contains),
+            guard let peer = views.first, versions.allSatisfy(legacyVersions.contains),
                 views.allSatisfy({ $0.state.isMember })
             else { return nil }
             return "\(peer.site)/\(peer.node)  \(versions.max() ?? "release unknown")"

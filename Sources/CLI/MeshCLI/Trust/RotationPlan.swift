@@ -14,7 +14,7 @@ import MeshTrust
 /// A signature has no trustworthy date, so the next root document carries an allowlist of the
 /// documents that the retired key signed legitimately. This type builds that list from what the
 /// connected server reports, and prints it for the operator to review.
-struct Survey {
+struct RotationPlan {
     /// A document in the printed list, named by its node ID, ticket name or hash.
     private struct Line: Hashable, Comparable {
         let name: String
@@ -25,80 +25,80 @@ struct Survey {
         }
     }
 
-    private static let tickets: String = "unused tickets"
+    private static let ticketsHeading: String = "unused tickets"
 
     let role: KeysCommand.Rotate.Role
     let root: RootDocument
     /// The tickets that the key directory has recorded.
     let issued: [IssuedTicket]
     /// Whether to keep every valid certificate that the server reports (`--all`).
-    let takesAll: Bool
+    let keepsAll: Bool
     /// The values of `--include` and `--exclude`.
-    let (also, except): (Set<String>, Set<String>)
+    let (inclusions, exclusions): (Set<String>, Set<String>)
 
-    private(set) var stands: Set<Digest>
+    private(set) var allowlist: Set<Digest>
     private var kept: [String: Set<Line>] = [:]
     private var dropped: [String: Set<Line>] = [:]
     private var notes: [String] = []
-    private let exceptByPrefix: [Substring: [String]]
+    private let exclusionsByPrefix: [Substring: [String]]
     /// The members of `exclusions` that have matched a document.
-    private var excepted: Set<String> = []
+    private var matchedExclusions: Set<String> = []
 
     init(
         _ role: KeysCommand.Rotate.Role, root: RootDocument, issued: [IssuedTicket],
-        takesAll: Bool, also: [String], except: [String]
+        keepsAll: Bool, inclusions: [String], exclusions: [String]
     ) {
-        (self.role, self.root, self.issued, self.takesAll) = (role, root, issued, takesAll)
-        (self.also, self.except) = (Set(also), Set(except))
-        stands = Set(root.honours.entries)
-        exceptByPrefix = Dictionary(grouping: except) { $0.prefix(8) }
+        (self.role, self.root, self.issued, self.keepsAll) = (role, root, issued, keepsAll)
+        (self.inclusions, self.exclusions) = (Set(inclusions), Set(exclusions))
+        allowlist = Set(root.allowlist.entries)
+        exclusionsByPrefix = Dictionary(grouping: exclusions) { $0.prefix(8) }
     }
 
     /// What is wrong with `--include` or `--exclude`, if anything.
-    var fault: String? {
-        if role != .enrol, !also.isEmpty { return "--include applies only to 'rotate enrol'" }
-        let unknown = except.subtracting(excepted)
+    var usageError: String? {
+        if role != .enrol, !inclusions.isEmpty { return "--include applies only to 'rotate enrol'" }
+        let unknown = exclusions.subtracting(matchedExclusions)
         return unknown.sorted().first.map { "--exclude: no listed entry starts with \($0)" }
     }
 
     /// Fetches the documents that the key has signed, and ignores those that fail verification.
-    mutating func look(_ client: NodeClient, _ folder: KeyFolder) async throws {
+    mutating func collect(_ client: NodeClient, _ folder: KeyDirectory) async throws {
         switch role {
         case .enrol:
             let partitions: PartitionClients = try await PartitionClients(client)
-            try await lookAtServers(partitions, folder)
-            try await lookAtPolicies(client)
+            try await collectServers(partitions, folder)
+            try await collectPolicies(client)
             for erasure in try await ErasureDocuments(partitions: partitions, root: root).all() {
-                note(
+                keep(
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
             // Superseded changes are kept too: they authorise what a site wrote while in a group.
             let fleet: FleetState = try await FleetOverview.state(at: partitions.home, root: root)
             for change in fleet.changes.map(\.value) {
-                note(
+                keep(
                     "changes of groups and seeds", change.document.body, context: .fleet,
                     text: "\(Console.date(change.created)): \(change.setting)")
             }
-            try await lookAtSecrets(client, folder)
+            try await collectSecrets(client, folder)
         case .revoke:
             for view in try await client.revocations().revocations {
                 guard let bytes = Hex.decode(view.document),
                     let revocation = try? Revocation(decoding: bytes, root: root),
-                    revocation.stands
+                    revocation.isTrusted
                 else { continue }
-                note(
+                keep(
                     "revocations", revocation.body, context: .revocation,
                     text:
                         "\(view.site ?? "-")/\(view.node), \(Console.date(view.createdMs)): \(view.reason)"
                 )
             }
-        case .root: try await lookAtChannels(client, folder)
+        case .root: try await collectDelegations(client, folder)
         case .secret: break
         }
     }
 
-    private mutating func lookAtServers(_ partitions: PartitionClients, _ folder: KeyFolder)
+    private mutating func collectServers(_ partitions: PartitionClients, _ folder: KeyDirectory)
         async throws
     {
         let certificates: [Certificate] = try await partitions.certificates(under: root)
@@ -110,67 +110,74 @@ struct Survey {
         let unused: [EnrolmentEntry] = issued.filter { !used.contains($0.document) }
             .map { EnrolmentEntry(unused: $0, root: root) }
         let included: Set<String> = try EnrolmentEntry.identifiers(
-            of: also.sorted(), among: servers + unused)
+            of: inclusions.sorted(), among: servers + unused)
         for (certificate, server) in zip(certificates, servers) {
-            let document = Honours.name(of: certificate.ticket.body, for: .ticket)
+            let document = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
             let isKept =
-                server.isTrusted || included.contains(server.id) || (takesAll && certificate.stands)
-            sort("servers", document, name: server.id, text: server.name, isKept: isKept)
-            if !isKept, certificate.stands, notes.isEmpty {
+                server.isTrusted || included.contains(server.id)
+                || (keepsAll && certificate.isTrusted)
+            classify("servers", document, name: server.id, text: server.name, isKept: isKept)
+            if !isKept, certificate.isTrusted, notes.isEmpty {
                 notes.append(
                     "\(folder.path) lacks the tickets of servers that become invalid; if you enrolled them from another copy of the keys, run 'meshctl keys refresh' first"
                 )
             }
             if let approval = certificate.approval {
-                tie(Honours.name(of: approval.body, for: .approval), to: document)
+                linkApproval(Allowlist.entry(of: approval.body, for: .approval), to: document)
             }
         }
-        try sortTickets(unused, included: included, approvals: ApprovalLog(folder: folder))
+        try classifyTickets(unused, included: included, approvals: ApprovalLog(folder: folder))
     }
 
     /// A server that has joined at an offline site is known only by its ticket.
-    private mutating func sortTickets(
+    private mutating func classifyTickets(
         _ unused: [EnrolmentEntry], included: Set<String>, approvals log: ApprovalLog
     ) throws {
         let approvals: [Digest: [Digest]] = try log.byTicket()
-        for one in unused {
-            let isKept: Bool = one.isTrusted || included.contains(one.id)
-            guard let document = one.ticket.document else {
+        for entry in unused {
+            let isKept: Bool = entry.isTrusted || included.contains(entry.id)
+            guard let document = entry.ticket.document else {
                 guard !isKept else {
                     throw Failure(
-                        "--include: the key directory lacks the hash of the ticket for \(one.name); let that server reach the centre first"
+                        "--include: the key directory lacks the hash of the ticket for \(entry.name); let that server reach the centre first"
                     )
                 }
-                dropped[Self.tickets, default: []].insert(Line(name: one.id, text: one.name))
+                dropped[Self.ticketsHeading, default: []].insert(
+                    Line(name: entry.id, text: entry.name))
                 continue
             }
-            sort(Self.tickets, document, name: one.id, text: one.name, isKept: isKept)
-            for approval in approvals[document] ?? [] { tie(approval, to: document) }
+            classify(
+                Self.ticketsHeading, document, name: entry.id, text: entry.name, isKept: isKept)
+            for approval in approvals[document] ?? [] { linkApproval(approval, to: document) }
         }
-        guard dropped[Self.tickets] != nil else { return }
+        guard dropped[Self.ticketsHeading] != nil else { return }
         notes.append(
             "a server that has joined with such a ticket but has not reached this server is expelled with its writes; keep it with --include SITE/NAME"
         )
     }
 
     /// An approval stays valid exactly if its ticket does.
-    private mutating func tie(_ approval: Digest, to ticket: Digest) {
-        if stands.contains(ticket) { stands.insert(approval) } else { stands.remove(approval) }
+    private mutating func linkApproval(_ approval: Digest, to ticket: Digest) {
+        if allowlist.contains(ticket) {
+            allowlist.insert(approval)
+        } else {
+            allowlist.remove(approval)
+        }
     }
 
     /// Superseded policies count too: one with a retention period keeps the purge lists in force,
     /// and the latest valid one applies again if its successor is excluded. `/v1/namespaces` omits
     /// those that differ only in their options, so this reads the records.
-    private mutating func lookAtPolicies(_ client: NodeClient) async throws {
+    private mutating func collectPolicies(_ client: NodeClient) async throws {
         var after: String?
         repeat {
             let page: RecordsView = try await client.list(
                 NamespacePolicy.meshNamespace, prefix: "namespaces/", after: after)
             for record in page.records {
                 guard let document = try? PolicyDocument(decoding: Array(record.body), root: root),
-                    document.stands(under: root)
+                    document.isValid(under: root)
                 else { continue }
-                note(
+                keep(
                     "policies", document.body, context: .definition,
                     text:
                         "\(document.namespace), \(Console.date(document.created)): \(document.settings.summary)"
@@ -180,10 +187,11 @@ struct Survey {
         } while after != nil
     }
 
-    private mutating func lookAtSecrets(_ client: NodeClient, _ folder: KeyFolder) async throws {
+    private mutating func collectSecrets(_ client: NodeClient, _ folder: KeyDirectory) async throws
+    {
         let history: SecretHistory = try SecretHistory(folder, root: root)
-        for change in history.secrets.changes where change.isGood(under: root) {
-            note(
+        for change in history.secrets.changes where change.isTrusted(under: root) {
+            keep(
                 "changes of the secret", change.body, context: .secret,
                 text: "epoch \(change.secret.epoch)")
         }
@@ -195,40 +203,41 @@ struct Survey {
         )
     }
 
-    private mutating func lookAtChannels(
-        _ client: NodeClient, _ folder: KeyFolder
+    private mutating func collectDelegations(
+        _ client: NodeClient, _ folder: KeyDirectory
     ) async throws {
-        let fleet = try await FleetCharters(at: client, root: root)
+        let fleet = try await FleetDelegations(at: client, root: root)
         if let gap = fleet.gaps.first { throw Failure("\(gap); nothing was done") }
-        var charters: [Charter] = fleet.charters
+        var delegations: [PublisherDelegation] = fleet.delegations
         for name in try folder.channels() {
-            if let charter = try folder.charter(name) { charters.append(charter) }
+            if let delegation = try folder.delegation(name) { delegations.append(delegation) }
         }
-        for charter in charters where charter.stands {
-            note(
-                "publish key delegations", charter.body, context: .charter,
-                text: "\(charter.channel), epoch \(charter.epoch)")
+        for delegation in delegations where delegation.isTrusted {
+            keep(
+                "publish key delegations", delegation.body, context: .charter,
+                text: "\(delegation.channel), epoch \(delegation.epoch)")
         }
     }
 
-    private mutating func note(
+    private mutating func keep(
         _ kind: String, _ body: [UInt8], context: SigningContext, text: String
     ) {
-        let document = Honours.name(of: body, for: context)
-        sort(kind, document, name: document.description, text: text, isKept: true)
+        let document = Allowlist.entry(of: body, for: context)
+        classify(kind, document, name: document.description, text: text, isKept: true)
     }
 
-    private mutating func sort(
+    private mutating func classify(
         _ kind: String, _ document: Digest, name: String, text: String, isKept: Bool
     ) {
-        let words: [String] = exceptByPrefix[name.prefix(8)]?.filter { name.hasPrefix($0) } ?? []
-        excepted.formUnion(words)
+        let matches: [String] =
+            exclusionsByPrefix[name.prefix(8)]?.filter { name.hasPrefix($0) } ?? []
+        matchedExclusions.formUnion(matches)
         let line = Line(name: String(name.prefix(8)), text: text)
-        if isKept, words.isEmpty {
-            stands.insert(document)
+        if isKept, matches.isEmpty {
+            allowlist.insert(document)
             kept[kind, default: []].insert(line)
         } else {
-            stands.remove(document)
+            allowlist.remove(document)
             dropped[kind, default: []].insert(line)
         }
     }

@@ -11,11 +11,11 @@ struct SecretHistory {
     /// The name of the file of signed changes, in a key directory and in a data directory.
     static let file: String = "secrets"
 
-    private let folder: KeyFolder
+    private let folder: KeyDirectory
     private let root: RootDocument
     private(set) var secrets: MeshSecrets
 
-    init(_ folder: KeyFolder, root: RootDocument) throws {
+    init(_ folder: KeyDirectory, root: RootDocument) throws {
         (self.folder, self.root) = (folder, root)
         secrets = try folder.secrets(of: root)
     }
@@ -61,7 +61,7 @@ struct SecretHistory {
         do { changes = try file?.changes(under: root) ?? [] } catch {
             throw refusal("the server's secrets cannot be verified: \(error)")
         }
-        guard changes.contains(where: { $0.secret.epoch == served && $0.isGood(under: root) })
+        guard changes.contains(where: { $0.secret.epoch == served && $0.isTrusted(under: root) })
         else { throw refusal("no valid signature on this host proves the server's") }
     }
 
@@ -72,7 +72,7 @@ struct SecretHistory {
             throw Failure("cannot rotate the mesh secret: its epoch is at the maximum")
         }
         let change: SecretDocument = SecretDocument(
-            MeshSecret(epoch: epoch + 1, value: try KeyFolder.randomBytes32()),
+            MeshSecret(epoch: epoch + 1, value: try KeyDirectory.randomBytes32()),
             key: try folder.enrolKey(of: root), mesh: root.meshID)
         secrets = MeshSecrets(secrets.first, changes: secrets.changes + [change])
         return change
@@ -80,7 +80,7 @@ struct SecretHistory {
 
     /// Adds a server's valid changes. They replace any of the same epoch that it never accepted.
     mutating func merge(_ served: [SecretDocument]) {
-        let valid: [SecretDocument] = served.filter { $0.isGood(under: root) }
+        let valid: [SecretDocument] = served.filter { $0.isTrusted(under: root) }
         let own: [SecretDocument] = secrets.changes.filter { change in
             !valid.contains { $0.secret.epoch == change.secret.epoch }
         }

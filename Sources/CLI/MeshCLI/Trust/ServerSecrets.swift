@@ -23,6 +23,7 @@ struct ServerSecrets {
     }
 
     func changes(under root: RootDocument) throws -> [SecretDocument] {
-        try SecretHistory.changes(in: DataDirectory.readSecret(path, isBrought: true), root: root)
+        try SecretHistory.changes(
+            in: DataDirectory.readSecret(path, isUserSupplied: true), root: root)
     }
 }

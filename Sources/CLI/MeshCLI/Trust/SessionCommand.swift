@@ -46,7 +46,7 @@ struct SessionCommand: AsyncParsableCommand {
             if Console.isTerminal { Console.bitmap(link.qr.map { row in row.map { $0 == "1" } }) }
             Console.line(link.url)
             let session: SessionView = pairing.session
-            Console.complain(
+            Console.report(
                 """
                 the link works once, within \(Console.age(Double(pairing.linkSeconds)))
                 session \(session.name) allows \(session.allow.joined(separator: " ")) \
@@ -54,10 +54,10 @@ struct SessionCommand: AsyncParsableCommand {
                 """)
             for other in pairing.links.dropFirst() {
                 let origin: Substring = other.url.prefix { $0 != "#" }.dropLast("/ui/".count)
-                Console.complain("if the phone cannot open it, try --address \(origin)")
+                Console.report("if the phone cannot open it, try --address \(origin)")
             }
             if !session.persistent {
-                Console.complain(
+                Console.report(
                     "! a reload will sign the phone out, because published pages share the console's address; set content.listen to keep it signed in"
                 )
             }

@@ -17,11 +17,11 @@ struct SigningClock {
     static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
     private let kind: Kind
-    private let folder: KeyFolder
+    private let folder: KeyDirectory
     private var file: String { "last-\(kind.rawValue)" }
     var path: String { "\(folder.path)/\(file)" }
 
-    init(_ kind: Kind, in folder: KeyFolder) { (self.kind, self.folder) = (kind, folder) }
+    init(_ kind: Kind, in folder: KeyDirectory) { (self.kind, self.folder) = (kind, folder) }
 
     /// Nil if nothing was signed yet; otherwise less than `UInt64.max`.
     func last() throws -> UInt64? {

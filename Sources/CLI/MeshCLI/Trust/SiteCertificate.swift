@@ -60,7 +60,7 @@ struct SiteCommand: AsyncParsableCommand {
             guard (1...7300).contains(days) else {
                 throw ValidationError("--days must be 1 to 7300")
             }
-            for host in hosts where AppHost(host) == nil {
+            for host in hosts where SubjectAltName(host) == nil {
                 throw ValidationError("--host: '\(host)' is not a valid host name or IP address")
             }
         }
@@ -70,11 +70,11 @@ struct SiteCommand: AsyncParsableCommand {
             let folder = try keys.folder()
             let authority = try TLSAuthority(folder)
             let names = (hosts + ["localhost", "127.0.0.1"] + (await announcedHosts())).compactMap {
-                AppHost($0)
+                SubjectAltName($0)
             }
             let file = "\(out)/\(site)"
             try authority.issue(to: file, for: site, names, days: days)
-            Console.complain(
+            Console.report(
                 "install \(file).crt and \(file).key on the site's servers, and configure clients to trust \(folder.path)/tls.crt"
             )
         }
@@ -83,7 +83,7 @@ struct SiteCommand: AsyncParsableCommand {
         private func announcedHosts() async -> [String] {
             let peers = (try? await connection.client().peers(site: site).peers) ?? []
             if peers.isEmpty {
-                Console.complain(
+                Console.report(
                     """
                     found no servers of site '\(site)', so the certificate lacks their DNS-SD names; \
                     if clients use those, issue it again after the servers have joined
@@ -94,20 +94,20 @@ struct SiteCommand: AsyncParsableCommand {
     }
 }
 
-extension KeyFolder {
+extension KeyDirectory {
     /// The name of a key that is encrypted; nil if the directory has no passphrase.
     fileprivate func encryptedKeyName() throws -> String? {
         try FileManager.default.contentsOfDirectory(atPath: path).sorted().first { name in
             guard name.hasSuffix(".key"), name.hasPrefix("enrol") || name.hasPrefix("revoke") else {
                 return false
             }
-            return SealedBytes.isSealed(try read(name))
+            return PassphraseBox.isEncrypted(try read(name))
         }
     }
 }
 
 /// A validated host name or IP address at which clients reach a server.
-struct AppHost {
+struct SubjectAltName {
     /// In OpenSSL's syntax, such as `DNS:shop1.example` or `IP:10.1.2.50`.
     let name: String
 
@@ -130,10 +130,10 @@ struct AppHost {
 
 /// The operator's TLS certificate authority, which is driven through the `openssl` program.
 struct TLSAuthority {
-    private let folder: KeyFolder
+    private let folder: KeyDirectory
 
     /// Opens the authority in a key directory, and creates it on first use.
-    init(_ folder: KeyFolder) throws {
+    init(_ folder: KeyDirectory) throws {
         self.folder = folder
         // Reading the root document fails for a mistyped path, before any key is written there.
         let mesh: String = try folder.root().name
@@ -144,7 +144,7 @@ struct TLSAuthority {
         // Decrypting an existing key caches its passphrase, which then encrypts the new key.
         if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
         let key = try Self.newKey()
-        let certificate = try Self.request(
+        let certificate = try Self.makeCertificate(
             for: "Holdfast CA for \(mesh)", days: 7300, key: key,
             [
                 "basicConstraints": "critical,CA:TRUE,pathlen:0",
@@ -155,14 +155,14 @@ struct TLSAuthority {
     }
 
     /// Opens the private key of an existing authority.
-    static func key(in folder: KeyFolder) throws -> [UInt8] {
+    static func key(in folder: KeyDirectory) throws -> [UInt8] {
         try encryptPlainKey(in: folder)
         return try folder.readSecret("tls.key")
     }
 
     /// Earlier versions left the key in plain text. A script without the passphrase still works.
-    private static func encryptPlainKey(in folder: KeyFolder) throws {
-        guard !SealedBytes.isSealed(try folder.read("tls.key")),
+    private static func encryptPlainKey(in folder: KeyDirectory) throws {
+        guard !PassphraseBox.isEncrypted(try folder.read("tls.key")),
             let other = try folder.encryptedKeyName()
         else { return }
         let path = "\(folder.path)/tls.key"
@@ -170,24 +170,24 @@ struct TLSAuthority {
             ProcessInfo.processInfo.environment[Passphrase.variable] != nil
                 || isatty(STDIN_FILENO) == 1
         else {
-            Console.complain("! \(path) is not encrypted; run this on a terminal to encrypt it")
+            Console.report("! \(path) is not encrypted; run this on a terminal to encrypt it")
             return
         }
         _ = try folder.readSecret(other)
         try folder.writeSecret(try folder.readSecret("tls.key"), "tls.key")
-        Console.complain("encrypted \(path) with the directory's passphrase")
+        Console.report("encrypted \(path) with the directory's passphrase")
     }
 
     /// The subject of a site's certificates, within the 64 characters that X.509 allows.
     static func commonName(of site: String) -> String { String("Servers of \(site)".prefix(64)) }
 
     /// Writes a certificate and its key.
-    func issue(to file: String, for site: String, _ names: [AppHost], days: Int) throws {
+    func issue(to file: String, for site: String, _ names: [SubjectAltName], days: Int) throws {
         let key = try Self.newKey()
         let path = "\(file).key"
         try DataDirectory.write(key, to: path + ".new", mode: 0o600)
         defer { unlink(path + ".new") }
-        let certificate = try Self.request(
+        let certificate = try Self.makeCertificate(
             for: Self.commonName(of: site), days: days, key: try folder.readSecret("tls.key"),
             [
                 "basicConstraints": "critical,CA:FALSE", "keyUsage": "critical,digitalSignature",
@@ -209,7 +209,7 @@ struct TLSAuthority {
     ///   - key: the private key that signs.
     ///   - issuer: the path of the signer's certificate; nil for a self-signed certificate.
     ///   - subject: the path of the key to certify, if there is an issuer.
-    private static func request(
+    private static func makeCertificate(
         for name: String, days: Int, key: [UInt8], _ extensions: [String: String],
         signedBy issuer: String? = nil, of subject: String? = nil
     ) throws -> [UInt8] {
@@ -221,23 +221,26 @@ struct TLSAuthority {
         try DataDirectory.write(
             Array(lines.joined(separator: "\n").utf8), to: settings, mode: 0o600)
         defer { unlink(settings) }
-        var words = ["req", "-x509", "-new", "-sha256", "-days", "\(days)", "-config", settings]
+        var arguments = [
+            "req", "-x509", "-new", "-sha256", "-days", "\(days)", "-config", settings,
+        ]
         if let issuer, let subject {
-            words += ["-key", subject, "-CA", issuer, "-CAkey", "/dev/stdin"]
+            arguments += ["-key", subject, "-CA", issuer, "-CAkey", "/dev/stdin"]
         } else {
-            words += ["-key", "/dev/stdin"]
+            arguments += ["-key", "/dev/stdin"]
         }
-        return try openssl(words, key)
+        return try openssl(arguments, key)
     }
 
     /// Runs `openssl`. The signing key goes through standard input, so that it stays off the disk.
-    private static func openssl(_ words: [String], _ input: [UInt8]) throws -> [UInt8] {
-        let (code, output, errors) = try Subprocess.run(["openssl"] + words, input: input)
+    private static func openssl(_ arguments: [String], _ input: [UInt8]) throws -> [UInt8] {
+        let (code, output, errors) = try Subprocess.run(["openssl"] + arguments, input: input)
         if code == 127 {
             throw Failure("openssl is not installed (on Debian, run: apt install openssl)")
         }
         guard code == 0 else {
-            throw Failure("openssl \(words[0]) failed: \(String(decoding: errors, as: UTF8.self))")
+            throw Failure(
+                "openssl \(arguments[0]) failed: \(String(decoding: errors, as: UTF8.self))")
         }
         return output
     }

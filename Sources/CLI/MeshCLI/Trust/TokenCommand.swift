@@ -63,7 +63,7 @@ struct TokenCommand: AsyncParsableCommand {
             do { try SecretFile.write(secret, to: out) } catch {
                 // The secret is lost, so revoke the token to free its name.
                 do { try await client.revokeToken(name ?? file, site: site.site) } catch {
-                    Console.complain(
+                    Console.report(
                         "cannot revoke the unused token '\(name ?? file)'; revoke it yourself")
                 }
                 throw error
@@ -72,7 +72,7 @@ struct TokenCommand: AsyncParsableCommand {
             guard let known = try? await client.namespaces().namespaces.map(\.name) else { return }
             for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
             where namespace != "*" && !namespace.hasPrefix("_") && !known.contains(namespace) {
-                Console.complain("! namespace '\(namespace)' does not exist on this server yet")
+                Console.report("! namespace '\(namespace)' does not exist on this server yet")
             }
         }
     }

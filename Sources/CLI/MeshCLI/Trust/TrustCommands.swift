@@ -76,50 +76,50 @@ struct Revoke: AsyncParsableCommand {
         let folder = try keys.folder(for: connection)
         let signer = RevocationSigner(
             folder: folder, reason: reason, keepsTicket: keepTicket, erases: erase)
-        let victim: Certificate
+        let target: Certificate
         let certificates: [Certificate]
         switch try await ServerLookup(folder: folder, client: client).find(node) {
-        case .known(let newest, let all): (victim, certificates) = (newest, all)
+        case .known(let newest, let all): (target, certificates) = (newest, all)
         case .unseen(let tickets): return try await cancel(tickets, in: folder, at: client)
         }
         let time = since.flatMap(Self.milliseconds)
-        Console.show(victim)
-        do { try warnOfOtherTickets(than: IssuedTicket(victim.ticket), in: folder) } catch {
+        Console.show(target)
+        do { try warnOfOtherTickets(than: IssuedTicket(target.ticket), in: folder) } catch {
             warn("! cannot check for other tickets: \(Failure(of: error)?.message ?? "\(error)")")
         }
-        var cuts: [Revocation.Cut]
+        var cutoffs: [Revocation.Cutoff]
         var isSelf: Bool
         while true {
-            let plan = try await client.revocationPlan(victim.node.description, since: time)
-            show(plan, of: victim)
-            cuts = try signer.cuts(of: plan)
+            let plan = try await client.revocationPlan(target.node.description, since: time)
+            show(plan, of: target)
+            cutoffs = try signer.cutoffs(of: plan)
             isSelf = plan.isSelf
             if dryRun { return }
             _ = try folder.revokeKey()
-            try signer.refuseEmpty(cuts, of: node)
-            try Console.demand(victim.ticket.node, given: confirm, to: "revoke it")
+            try signer.refuseEmpty(cutoffs, of: node)
+            try Console.confirm(target.ticket.node, given: confirm, to: "revoke it")
             if confirm != nil { break }
             // Writes that arrived while the prompt was waiting change the plan, so confirm again.
-            let now = try await client.revocationPlan(victim.node.description, since: time)
-            if try signer.cuts(of: now) == cuts { break }
+            let latest = try await client.revocationPlan(target.node.description, since: time)
+            if try signer.cutoffs(of: latest) == cutoffs { break }
             Console.line("The server's state changed while waiting for confirmation:")
         }
-        let documents = try signer.sign(cuts, of: certificates)
-        let name = victim.ticket.node
+        let documents = try signer.sign(cutoffs, of: certificates)
+        let name = target.ticket.node
         // A server stops linking after the first document that revokes it, so it could not
         // replicate the others.
         if isSelf, documents.count > 1 {
             throw Failure(
                 "\(name) is the connected server; run this against another server (--url)")
         }
-        let isNew = try await signer.bring(
-            documents, of: "\(victim.ticket.site)/\(name)", to: client)
-        Console.complain(
+        let isNew = try await signer.submit(
+            documents, of: "\(target.ticket.site)/\(name)", to: client)
+        Console.report(
             isNew ? "\(name) is revoked" : "\(name) was already revoked with the same cutoff")
     }
 
     /// A cutoff needs the node ID, which only the certificate has.
-    private func cancel(_ tickets: [IssuedTicket], in folder: KeyFolder, at client: NodeClient)
+    private func cancel(_ tickets: [IssuedTicket], in folder: KeyDirectory, at client: NodeClient)
         async throws
     {
         let unknown: String = "no server '\(node)' is known here"
@@ -137,11 +137,11 @@ struct Revoke: AsyncParsableCommand {
             "! the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
         )
         if dryRun { return }
-        try Console.demand(ticket.node, given: confirm, to: "revoke it")
+        try Console.confirm(ticket.node, given: confirm, to: "revoke it")
         for revocation in try folder.cancel([ticket], reason: reason) {
             _ = try await client.revoke(revocation.encoded)
         }
-        Console.complain("the ticket of \(ticket.node) is cancelled")
+        Console.report("the ticket of \(ticket.node) is cancelled")
         warn(
             "! if the server was stolen, repeat this command when \(ticket.site) has reconnected, and replace that site's TLS certificate"
         )
@@ -152,7 +152,7 @@ struct Revoke: AsyncParsableCommand {
         }
     }
 
-    private func warnOfOtherTickets(than own: IssuedTicket, in folder: KeyFolder) throws {
+    private func warnOfOtherTickets(than own: IssuedTicket, in folder: KeyDirectory) throws {
         let tickets: [IssuedTicket] = try folder.issuedTickets().filter { $0.server == own.server }
         if tickets.contains(where: { $0.created < own.created }) {
             warn(
@@ -170,22 +170,22 @@ struct Revoke: AsyncParsableCommand {
     /// The prompt is on standard error, so warnings go there too when the output is redirected.
     private func warn(_ text: String) {
         Console.paragraph(text)
-        if !Console.isTerminal, !Console.areStreamsMerged { Console.complain(text) }
+        if !Console.isTerminal, !Console.areStreamsMerged { Console.report(text) }
     }
 
-    private func show(_ plan: RevocationPlanView, of victim: Certificate) {
+    private func show(_ plan: RevocationPlanView, of target: Certificate) {
         Console.line("Writes that will be kept, according to the connected server:")
         // A server has a log for each scope and writer generation, so they are summed by scope.
         let rows = Dictionary(grouping: plan.logs, by: \.scope).sorted { $0.key < $1.key }.map {
             scope, logs in
             let (through, known) = (
-                Console.sum(logs.map(\.through)), Console.sum(logs.map(\.known))
+                Console.saturatingSum(logs.map(\.through)), Console.saturatingSum(logs.map(\.known))
             )
             return ["  \(scope)", "\(logs.count)", "\(through) of \(known)"]
         }
         if rows.isEmpty { Console.line("  nothing") }
         Console.table(["  SCOPE", "LOGS", "RECORDS"], rows, noHeaders: rows.isEmpty)
-        let (name, site) = (victim.ticket.node, victim.ticket.site)
+        let (name, site) = (target.ticket.node, target.ticket.site)
         if plan.isSelf { warn("! \(name) is the connected server") }
         if plan.neighbours.isEmpty { warn("! \(name) is the last server of \(site)") }
         if !plan.isSelf {
@@ -209,15 +209,17 @@ struct Revoke: AsyncParsableCommand {
         if plan.logs.contains(where: { $0.through < $0.known }) {
             warn("! acknowledged records will be discarded")
         }
-        let cut = plan.logs.filter { $0.through < $0.known }.compactMap { Scope($0.scope) }
-        if cut.contains(where: {
+        let truncatedScopes = plan.logs.filter { $0.through < $0.known }.compactMap {
+            Scope($0.scope)
+        }
+        if truncatedScopes.contains(where: {
             [AppToken.namespace, NamespacePolicy.meshNamespace].contains($0.namespace)
         }) {
             warn(
                 "! token revocations and namespace policies stay in force if any server of release 0.3.0 or later has received them; tokens that \(name) created after the cutoff are discarded, but earlier ones stay valid (run: meshctl token list)"
             )
         }
-        if cut.contains(where: { $0.namespace == PurgeList.namespace }) {
+        if truncatedScopes.contains(where: { $0.namespace == PurgeList.namespace }) {
             warn(
                 "! purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if servers of release 0.3.0 or later have verified them (see Retention.md), and another central server has the lists now"
             )
@@ -242,13 +244,14 @@ struct TrustCommand: AsyncParsableCommand {
             let view = try await connection.client().revocations()
             switch output.output {
             case .json: try Console.json(view)
-            case .ndjson: for one in view.revocations { try Console.json(one) }
-            case .name: for one in view.revocations { Console.line(one.node) }
+            case .ndjson: for revocation in view.revocations { try Console.json(revocation) }
+            case .name: for revocation in view.revocations { Console.line(revocation.node) }
             case .table, .wide:
-                let rows = view.revocations.map { one in
+                let rows = view.revocations.map { revocation in
                     [
-                        one.node, one.site ?? "-", Console.date(one.createdMs),
-                        String(one.id.prefix(8)), one.reason.isEmpty ? "-" : one.reason,
+                        revocation.node, revocation.site ?? "-", Console.date(revocation.createdMs),
+                        String(revocation.id.prefix(8)),
+                        revocation.reason.isEmpty ? "-" : revocation.reason,
                     ]
                 }
                 output.table(["NODE", "SITE", "REVOKED", "ID", "REASON"], rows)
@@ -279,7 +282,7 @@ struct TrustCommand: AsyncParsableCommand {
             guard FileManager.default.createFile(atPath: file, contents: Data(data)) else {
                 throw Failure("cannot write \(file); check the directory and its permissions")
             }
-            Console.complain(
+            Console.report(
                 "wrote version \(root.version) of the root document and \(Console.count(view.revocations.count, "revocation")) to \(file)"
             )
         }
@@ -306,10 +309,10 @@ struct TrustCommand: AsyncParsableCommand {
             }
             let client = try connection.client()
             try Sodium.start()
-            if let root = view.root { try await bring(root, client) }
+            if let root = view.root { try await installRoot(root, client) }
             var count = 0
-            for (index, one) in view.revocations.enumerated() {
-                guard let document = Hex.decode(one.document) else {
+            for (index, revocation) in view.revocations.enumerated() {
+                guard let document = Hex.decode(revocation.document) else {
                     throw Failure("\(file): revocation \(index + 1) is not hexadecimal")
                 }
                 do { count += try await client.revoke(document).isNew ? 1 : 0 } catch let problem
@@ -318,17 +321,17 @@ struct TrustCommand: AsyncParsableCommand {
                     throw Failure("\(file): revocation \(index + 1): \(problem.detail)")
                 }
             }
-            Console.complain("new revocations: \(count) of \(view.revocations.count)")
+            Console.report("new revocations: \(count) of \(view.revocations.count)")
         }
 
         /// The root document goes first, because it may introduce the keys that signed the
         /// revocations.
-        private func bring(_ text: String, _ client: NodeClient) async throws {
-            guard let bytes = Hex.decode(text), let root = try? RootDocument(carried: bytes) else {
+        private func installRoot(_ text: String, _ client: NodeClient) async throws {
+            guard let bytes = Hex.decode(text), let root = try? RootDocument(bundle: bytes) else {
                 throw Failure("\(file): the root document is malformed")
             }
             guard root.version > 1 else { return }
-            do { try await client.take(root, within: connection.timeout) } catch let problem
+            do { try await client.install(root, within: connection.timeout) } catch let problem
                 as Problem
             {
                 throw Failure("\(file): the root document: \(problem.detail)")

@@ -67,7 +67,7 @@ struct Unlock: AsyncParsableCommand {
 
     private func submit(_ code: String, to client: NodeClient) async throws {
         if code == "-", Console.isInteractive {
-            Console.complain("type the code, then press Enter")
+            Console.report("type the code, then press Enter")
         }
         guard let text: String = code == "-" ? readLine() : code else {
             throw Failure("standard input has no code")
@@ -85,7 +85,7 @@ struct Unlock: AsyncParsableCommand {
     private func warnIfRunning(_ server: String, at client: NodeClient) async {
         let peers: [PeerView]
         do { peers = try await client.quiet.peers().peers } catch {
-            return Console.complain("! cannot check whether \(server) is running")
+            return Console.report("! cannot check whether \(server) is running")
         }
         for peer in peers where peer.state == .alive {
             let name: String = "\(peer.site)/\(peer.node)"
@@ -93,7 +93,7 @@ struct Unlock: AsyncParsableCommand {
                 server == name || server == peer.node
                     || (server.count >= 8 && peer.id.hasPrefix(server))
             else { continue }
-            Console.complain(
+            Console.report(
                 "! \(name) seems to be running, so this challenge may come from a copy of its disk")
         }
     }
@@ -113,14 +113,14 @@ struct Unlock: AsyncParsableCommand {
     private func release(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
-        try Console.demand(name, given: confirm, to: "send the key of \(server)")
+        try Console.confirm(name, given: confirm, to: "send the key of \(server)")
         if let challenge {
             Console.line(try await issue(for: server, challenge: challenge, at: client))
-            return Console.complain(
+            return Console.report(
                 "read this code only to someone who you know is at the site; it works once")
         }
         let view = try await client.unlock(server, from: from)
-        Console.complain(
+        Console.report(
             "\(view.site)/\(view.node) at \(view.host) may fetch its key once within \(Console.age(view.holdsSeconds))"
         )
     }

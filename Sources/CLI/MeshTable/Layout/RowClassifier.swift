@@ -58,8 +58,8 @@ struct RowClassifier {
             return .skip(warning: "a row of units or a dividing line was skipped")
         }
         let isAlone = (first + 1..<row.count).allSatisfy { row[$0].isEmpty }
-        let asTotal = total(row, first: first)
-        let confidence = asTotal ?? (isAlone ? note(row, text: row[first]) : nil)
+        let asTotal = totalConfidence(row, first: first)
+        let confidence = asTotal ?? (isAlone ? noteConfidence(row, text: row[first]) : nil)
         let kind = asTotal == nil ? "a heading or a note" : "a total"
         if confidence == .certain || (confidence != nil && policy == .skip) {
             if asTotal != nil {
@@ -129,7 +129,7 @@ struct RowClassifier {
 
     /// A total is certain if its numbers add up, or if it is labelled and cannot be a record.
     /// A label and gaps suffice in the last row, whose sums may be rounded or cover other rows.
-    private func total(_ row: Row, first: Int) -> Confidence? {
+    private func totalConfidence(_ row: Row, first: Int) -> Confidence? {
         let label = row[first].prefix { $0 != UInt8(ascii: ":") }.trimmed
         let isRecord = canBeRecord(row)
         if isRecord, !header.keyIndexes.contains(first) { return nil }
@@ -159,7 +159,7 @@ struct RowClassifier {
     }
 
     /// A note is certain if it is a phrase that stands apart from the data and is unlike a key.
-    private func note(_ row: Row, text: Bytes) -> Confidence? {
+    private func noteConfidence(_ row: Row, text: Bytes) -> Confidence? {
         guard header.columns.count > 1 else { return nil }
         let isPhrase = text.contains(0x20)
         guard canBeRecord(row) else {

@@ -13,8 +13,10 @@ package struct Table {
 
     init(_ candidate: TableCandidate, header: Header) throws(TableError) {
         var seen: Set<[UInt8]> = []
-        if let twice = header.columns.first(where: { !seen.insert(Array($0.name.utf8)).inserted }) {
-            throw TableError("duplicate column '\(twice.name)'", line: header.row.line)
+        if let duplicate = header.columns.first(where: {
+            !seen.insert(Array($0.name.utf8)).inserted
+        }) {
+            throw TableError("duplicate column '\(duplicate.name)'", line: header.row.line)
         }
         self.candidate = candidate
         self.header = header

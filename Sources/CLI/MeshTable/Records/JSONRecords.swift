@@ -14,7 +14,7 @@ package final class JSONRecords: RecordReader {
     private let options: RecordOptions
     private let warnings: Warnings
     /// The latest exported log entry that shares its key, and how many have had that key.
-    private var shared = (scope: "", key: [UInt8](), count: 0)
+    private var lastDuplicate = (scope: "", key: [UInt8](), count: 0)
 
     package init(_ text: @escaping ByteStream, options: RecordOptions, warnings: Warnings) {
         self.warnings = warnings
@@ -59,9 +59,13 @@ package final class JSONRecords: RecordReader {
         }
         var suffix = ""
         if object["twin"] == Array("true".utf8) {
-            shared = (scope, key, shared.scope == scope && shared.key == key ? shared.count + 1 : 1)
-            if shared.count > 1 {
-                suffix = "~\(shared.count)"
+            lastDuplicate = (
+                scope, key,
+                lastDuplicate.scope == scope && lastDuplicate.key == key
+                    ? lastDuplicate.count + 1 : 1
+            )
+            if lastDuplicate.count > 1 {
+                suffix = "~\(lastDuplicate.count)"
                 warnings.add(
                     "a log entry shares its key with an earlier one, so its key gets a suffix such as '~2'",
                     line: object.line)

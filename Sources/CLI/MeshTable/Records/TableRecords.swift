@@ -125,7 +125,7 @@ package final class TableRecords: RecordReader {
         for (position, name) in names.enumerated() {
             var verdict = TypeInference.Verdict()
             if keys.contains(position), declared[position] == nil {
-                verdict.warning = TypeInference.damage(in: profiles[position])
+                verdict.warning = TypeInference.alterationWarning(in: profiles[position])
             } else if counter == nil || counter == position {
                 verdict = try inference.verdict(
                     on: profiles[position], named: name, declared: declared[position])

@@ -4,7 +4,7 @@
 ///
 /// Converting such a cell would lose information, so one ambiguity that the rest of the column does
 /// not resolve keeps the whole column as text.
-enum Doubt: Int, CaseIterable {
+enum Ambiguity: Int, CaseIterable {
     /// `00417`, `4006381333931`, `+34612345678`
     case code
     /// `192.168.178.101`, `+34 612 345 678`, `01.10`
@@ -23,7 +23,7 @@ enum Doubt: Int, CaseIterable {
     case word
 
     /// The other interpretation, worded to follow "may be" in a warning.
-    var reading: String {
+    var alternative: String {
         switch self {
         case .code, .exponent: "a code"
         case .separatedCode, .groups: "a code, an address or a telephone number"
@@ -35,7 +35,7 @@ enum Doubt: Int, CaseIterable {
     }
 
     /// Whether the column's other cells or its name rule out the other interpretation.
-    func isSettled(by column: ColumnProfile, hint: NameHint?) -> Bool {
+    func isResolved(by column: ColumnProfile, hint: NameHint?) -> Bool {
         let isAmount = hint == .amount || column.hasClearAmount
         let isInEveryCell = column[self].count == column.filled
         return switch self {

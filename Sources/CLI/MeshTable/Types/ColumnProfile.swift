@@ -32,11 +32,11 @@ struct ColumnProfile {
     private(set) var hasProtectedText = false
     /// Values such as `'00417`, as typed into a spreadsheet.
     private(set) var apostrophes = Tally()
-    private var doubts = Doubt.allCases.map { _ in Tally() }
+    private var ambiguities = Ambiguity.allCases.map { _ in Tally() }
     /// The first distinct values that fit no type.
-    private var words: [[UInt8]] = []
+    private var placeholderValues: [[UInt8]] = []
     /// How many cells hold one of `placeholderValues`.
-    private var wordCount = 0
+    private var placeholderCells = 0
 
     private(set) var booleans = 0
     private(set) var trues = 0
@@ -69,18 +69,18 @@ struct ColumnProfile {
     private(set) var shortYears = Tally()
     private(set) var notDates = Tally()
 
-    subscript(doubt: Doubt) -> Tally { doubts[doubt.rawValue] }
+    subscript(ambiguity: Ambiguity) -> Tally { ambiguities[ambiguity.rawValue] }
 
     /// Placeholders differ by language and program, so they are recognised by being few or
     /// repeated. Beside numbers or dates, `no` is one too.
-    private var placeholders: Int { wordCount + booleans }
+    private var placeholders: Int { placeholderCells + booleans }
 
     /// Whether `count` cells are at least half of the column, not counting its placeholders.
     func isMostly(_ count: Int) -> Bool { count > 0 && 2 * count >= filled - placeholders }
 
     /// The first ambiguity that neither the other cells nor the column's name resolves.
-    func openDoubt(hint: NameHint?) -> Doubt? {
-        Doubt.allCases.first { self[$0].count > 0 && !$0.isSettled(by: self, hint: hint) }
+    func openAmbiguity(hint: NameHint?) -> Ambiguity? {
+        Ambiguity.allCases.first { self[$0].count > 0 && !$0.isResolved(by: self, hint: hint) }
     }
 
     mutating func add(_ row: Row, at index: Int) {
@@ -92,9 +92,9 @@ struct ColumnProfile {
         hasProtectedText = hasProtectedText || row.isText(index)
         // Once a column is clearly prose, its cells are only counted.
         let typed = numbers + dates + booleans + quantities.count
-        if typed == 0, filled - wordCount > 1000 { return }
-        if words.contains(where: { $0[...] == cell }) {
-            wordCount += 1
+        if typed == 0, filled - placeholderCells > 1000 { return }
+        if placeholderValues.contains(where: { $0[...] == cell }) {
+            placeholderCells += 1
         } else if addNumber(cell, line: line, isNative: row.isNumber(index)) {
             return notDates.add(cell, line: line)
         } else if addDate(cell, line: line) {
@@ -113,16 +113,16 @@ struct ColumnProfile {
             // Spreadsheets write their booleans in capitals.
             let isCapitals = cell.count > 2 && cell.allSatisfy { $0 & 0x20 == 0 }
             if !isCapitals, !cell.matches("true"), !cell.matches("false"), !cell.matches("yes") {
-                doubts[Doubt.word.rawValue].add(cell, line: line)
+                ambiguities[Ambiguity.word.rawValue].add(cell, line: line)
             }
         } else if Self.isQuantity(cell) {
             quantities.add(cell, line: line)
         } else if cell.first == UInt8(ascii: "'"), NumberText(cell.dropFirst(), mark: .point) != nil
         {
             apostrophes.add(cell, line: line)
-        } else if words.count < Self.placeholderCountMax, cell.count <= 32 {
-            words.append(Array(cell))
-            wordCount += 1
+        } else if placeholderValues.count < Self.placeholderCountMax, cell.count <= 32 {
+            placeholderValues.append(Array(cell))
+            placeholderCells += 1
         }
     }
 
@@ -134,8 +134,8 @@ struct ColumnProfile {
         numbers += 1
         if CalendarDate(serial: cell) != nil { serialDays.add(cell, line: line) }
         // The notation of a native number is the spreadsheet's, so only its length says anything.
-        if let doubt = number.doubt, !isNative || doubt == .code {
-            doubts[doubt.rawValue].add(cell, line: line)
+        if let ambiguity = number.ambiguity, !isNative || ambiguity == .code {
+            ambiguities[ambiguity.rawValue].add(cell, line: line)
         }
         hasClearAmount = hasClearAmount || number.isClearAmount
         hasFraction = hasFraction || number.hasFraction
@@ -169,7 +169,7 @@ struct ColumnProfile {
             orders.removeAll { order in !readings.contains { $0.order == order } }
         }
         if !text.isISO { localDates.add(cell, line: line) }
-        if text.isUnusual { doubts[Doubt.unusualDate.rawValue].add(cell, line: line) }
+        if text.isUnusual { ambiguities[Ambiguity.unusualDate.rawValue].add(cell, line: line) }
         if text.hasShortYear { shortYears.add(cell, line: line) }
         if readings.contains(where: { $0.date != first.date }) {
             orderDependent.add(cell, line: line)

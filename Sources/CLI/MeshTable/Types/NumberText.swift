@@ -48,7 +48,7 @@ struct NumberText {
     }
 
     /// Why the text may not be a number, judging by the characters that conversion would drop.
-    var doubt: Doubt? {
+    var ambiguity: Ambiguity? {
         guard currency == nil else { return nil }
         if whole.count > 1, whole.first == 0x30 { return hasFraction ? .separatedCode : .code }
         if hasFraction {

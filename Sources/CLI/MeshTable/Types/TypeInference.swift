@@ -17,7 +17,9 @@ struct TypeInference {
 
     init(_ options: TypeOptions, profiles: [ColumnProfile]) {
         self.options = options
-        let numeric = profiles.filter { $0.numbers == $0.filled && $0.openDoubt(hint: nil) == nil }
+        let numeric = profiles.filter {
+            $0.numbers == $0.filled && $0.openAmbiguity(hint: nil) == nil
+        }
         let hasPoint = numeric.contains { $0.pointOnly.count > 0 }
         let hasComma = numeric.contains { $0.commaOnly.count > 0 }
         commonMark = hasPoint == hasComma ? nil : hasPoint ? .point : .comma
@@ -28,7 +30,7 @@ struct TypeInference {
         throws(TableError) -> Verdict
     {
         guard let declared else {
-            if let damage = Self.damage(in: column) { return Verdict(warning: damage) }
+            if let warning = Self.alterationWarning(in: column) { return Verdict(warning: warning) }
             let hint = NameHint(name)
             if column.filled == 0 || Self.holdsCodes(column, hint: hint) { return Verdict() }
             if hint == .date, column.serialDays.count == column.filled, let example = column.first {
@@ -56,7 +58,7 @@ struct TypeInference {
     }
 
     /// Returns a warning if a spreadsheet seems to have altered the values before the export.
-    static func damage(in column: ColumnProfile) -> String? {
+    static func alterationWarning(in column: ColumnProfile) -> String? {
         if let example = column.shortenedCodes.first {
             return
                 "\(example.description) may be a long code that a spreadsheet has rounded; format the column as text there and save again"
@@ -81,13 +83,14 @@ struct TypeInference {
             (.number, column.numbers), (.date, column.dates), (.boolean, column.booleans),
         ]
         guard let kind = counts.first(where: { $0.count == column.filled })?.kind else {
-            guard hint != .code, let misfit = Self.misfit(in: column) else { return Verdict() }
+            guard hint != .code, let mismatch = Self.mismatch(in: column) else { return Verdict() }
             return Verdict(
-                warning: "\(misfit); correct it, or confirm with --column '\(name):text'")
+                warning: "\(mismatch); correct it, or confirm with --column '\(name):text'")
         }
         let remedy = "give --column '\(name):\(kind.rawValue)' or --column '\(name):text'"
-        if let doubt = column.openDoubt(hint: hint), let example = column[doubt].first {
-            return Verdict(warning: "\(example.description) may be \(doubt.reading); \(remedy)")
+        if let ambiguity = column.openAmbiguity(hint: hint), let example = column[ambiguity].first {
+            return Verdict(
+                warning: "\(example.description) may be \(ambiguity.alternative); \(remedy)")
         }
         if kind == .boolean { return Verdict(type: .boolean) }
         if hint == .code, let example = column.first {
@@ -96,10 +99,10 @@ struct TypeInference {
         }
         let verdict = kind == .number ? number(column, fallback: nil) : date(column)
         if case .number(let mark) = verdict.type,
-            let misfit = (mark == .point ? column.commaOnly : column.pointOnly).first
+            let mismatch = (mark == .point ? column.commaOnly : column.pointOnly).first
         {
             return Verdict(
-                warning: "\(misfit.description) does not fit --decimal '\(mark.rawValue)'")
+                warning: "\(mismatch.description) does not fit --decimal '\(mark.rawValue)'")
         }
         if case .date(let order) = verdict.type, !column.orders.contains(order) {
             return Verdict(warning: "its dates do not fit --date-format")
@@ -108,12 +111,12 @@ struct TypeInference {
     }
 
     /// What keeps a column from the type that most of its values have.
-    private static func misfit(in column: ColumnProfile) -> String? {
-        if column.isMostly(column.numbers), let misfit = column.notNumbers.first {
-            return "\(misfit.description) is not a number"
+    private static func mismatch(in column: ColumnProfile) -> String? {
+        if column.isMostly(column.numbers), let mismatch = column.notNumbers.first {
+            return "\(mismatch.description) is not a number"
         }
-        if column.isMostly(column.dates), let misfit = column.notDates.first {
-            return "\(misfit.description) is not a date"
+        if column.isMostly(column.dates), let mismatch = column.notDates.first {
+            return "\(mismatch.description) is not a date"
         }
         if 2 * (column.quantities.count + column.numbers) > column.filled,
             let first = column.quantities.first
@@ -175,7 +178,7 @@ struct TypeInference {
 
     /// Why an index would misread a column that is stored as text.
     private func advice(on column: ColumnProfile, hint: NameHint?) -> String? {
-        guard hint != .code, column.openDoubt(hint: hint) == nil else { return nil }
+        guard hint != .code, column.openAmbiguity(hint: hint) == nil else { return nil }
         if column.isMostly(column.dates), let example = column.localDates.first {
             return
                 "dates such as \(example.description) are stored as text and will not sort by date; use --types, with --date-format if the order is ambiguous"

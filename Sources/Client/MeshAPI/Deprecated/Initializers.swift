@@ -16,8 +16,8 @@ extension AddressView {
         error: String?
     ) {
         self.init(
-            address: address, rung: StableWord(rawValue: rung), node: node, dials: dials,
-            failures: failures, code: code.map { StableWord(rawValue: $0) }, error: error)
+            address: address, rung: StableCode(rawValue: rung), node: node, dials: dials,
+            failures: failures, code: code.map { StableCode(rawValue: $0) }, error: error)
     }
 }
 
@@ -30,7 +30,7 @@ extension ServerContentView {
     ) {
         self.init(
             node: node, site: site, active: active, target: target,
-            phase: StableWord(rawValue: phase), bytesHere: bytesHere, bytesAll: bytesAll,
+            phase: StableCode(rawValue: phase), bytesHere: bytesHere, bytesAll: bytesAll,
             reason: reason, toldSeconds: toldSeconds)
     }
 }
@@ -39,7 +39,7 @@ extension WhyView {
     /// Takes the code as a string.
     @available(*, deprecated, message: "use init(_:_:detail:next:)")
     public init(_ subject: String, _ code: String, _ detail: String, next: String? = nil) {
-        self.init(subject, StableWord(rawValue: code), detail: detail, next: next)
+        self.init(subject, StableCode(rawValue: code), detail: detail, next: next)
     }
 }
 

@@ -26,7 +26,7 @@ extension StringProperties where Self == WhyView {
     @available(*, deprecated, message: "use the typed property") @_disfavoredOverload
     public var code: String {
         get { code.rawValue }
-        set { code = StableWord(rawValue: newValue) }
+        set { code = StableCode(rawValue: newValue) }
     }
 }
 
@@ -35,14 +35,14 @@ extension StringProperties where Self == AddressView {
     @available(*, deprecated, message: "use the typed property") @_disfavoredOverload
     public var rung: String {
         get { rung.rawValue }
-        set { rung = StableWord(rawValue: newValue) }
+        set { rung = StableCode(rawValue: newValue) }
     }
 
     /// The code as a string.
     @available(*, deprecated, message: "use the typed property") @_disfavoredOverload
     public var code: String? {
         get { code?.rawValue }
-        set { code = newValue.map { StableWord<WhyView>(rawValue: $0) } }
+        set { code = newValue.map { StableCode<WhyView>(rawValue: $0) } }
     }
 }
 
@@ -51,7 +51,7 @@ extension StringProperties where Self == ServerContentView {
     @available(*, deprecated, message: "use the typed property") @_disfavoredOverload
     public var phase: String {
         get { phase.rawValue }
-        set { phase = StableWord(rawValue: newValue) }
+        set { phase = StableCode(rawValue: newValue) }
     }
 }
 
@@ -70,7 +70,7 @@ extension PeerState {
     public static func ~= (pattern: String, value: Self) -> Bool { pattern == value.rawValue }
 }
 
-extension StableWord {
+extension StableCode {
     /// Matches a string pattern in a `switch`.
     @available(*, deprecated, message: "match the typed value") @_disfavoredOverload
     public static func ~= (pattern: String, value: Self) -> Bool { pattern == value.rawValue }

@@ -16,13 +16,13 @@ package enum Chunker {
     }
     /// The normal length is 2¹⁵, so the masks have 15 + 2 and 15 − 2 bits. They select the highest
     /// bits of the hash, which depend on the last 64 bytes.
-    private static let strict: UInt64 = 0xffff_8000_0000_0000
-    private static let lax: UInt64 = 0xfff8_0000_0000_0000
+    private static let strictMask: UInt64 = 0xffff_8000_0000_0000
+    private static let laxMask: UInt64 = 0xfff8_0000_0000_0000
 
     /// Returns the length of the first chunk of `bytes`, or 0 if they are empty.
     ///
     /// - Parameter bytes: the rest of a file from a boundary, or at least `chunkBytesMax` of it.
-    package static func cut(_ bytes: UnsafeRawBufferPointer) -> Int {
+    package static func firstChunkLength(_ bytes: UnsafeRawBufferPointer) -> Int {
         let end = min(bytes.count, ContentSpecification.chunkBytesMax)
         let normal = min(end, ContentSpecification.chunkBytesNormal)
         var index = min(end, ContentSpecification.chunkBytesMin)
@@ -32,23 +32,23 @@ package enum Chunker {
             while index < normal {
                 hash = (hash << 1) &+ gear[Int(bytes[index])]
                 index += 1
-                if hash & strict == 0 { return index }
+                if hash & strictMask == 0 { return index }
             }
             while index < end {
                 hash = (hash << 1) &+ gear[Int(bytes[index])]
                 index += 1
-                if hash & lax == 0 { return index }
+                if hash & laxMask == 0 { return index }
             }
             return end
         }
     }
 
     package static func lengths(_ bytes: [UInt8]) -> [Int] {
-        bytes.withUnsafeBytes { whole in
+        bytes.withUnsafeBytes { buffer in
             var lengths: [Int] = []
             var start = 0
-            while start < whole.count {
-                let length = cut(UnsafeRawBufferPointer(rebasing: whole[start...]))
+            while start < buffer.count {
+                let length = firstChunkLength(UnsafeRawBufferPointer(rebasing: buffer[start...]))
                 lengths.append(length)
                 start += length
             }

@@ -11,82 +11,83 @@ package import MeshCore
 package struct Patch: Hashable, Sendable {
     /// Appends literal bytes, and then a range of the base. Either may be empty.
     package struct Step: Hashable, Sendable {
-        package var new: [UInt8]
-        package var old: Range<Int>
+        package var literal: [UInt8]
+        package var copied: Range<Int>
     }
 
-    private static let block = 64
+    private static let blockSize = 64
     private static let stepsMax = 16_384
 
     package let steps: [Step]
 
-    package var newByteCount: Int { steps.reduce(0) { $0 + $1.new.count } }
+    package var newByteCount: Int { steps.reduce(0) { $0 + $1.literal.count } }
 
     /// Computes the patch that turns `base` into `new`.
     package init(from base: [UInt8], to new: [UInt8]) {
         var blocks: [UInt64: Int] = [:]
-        for start in stride(from: 0, through: base.count - Self.block, by: Self.block) {
-            let sum = Rolling(base, start: start, count: Self.block).value
-            if blocks[sum] == nil { blocks[sum] = start }
+        for start in stride(from: 0, through: base.count - Self.blockSize, by: Self.blockSize) {
+            let hash = RollingHash(base, start: start, count: Self.blockSize).value
+            if blocks[hash] == nil { blocks[hash] = start }
         }
         var steps: [Step] = []
-        var done = 0
+        var covered = 0
         var at = 0
-        var rolling = new.count >= Self.block ? Rolling(new, start: 0, count: Self.block) : nil
+        var rolling =
+            new.count >= Self.blockSize ? RollingHash(new, start: 0, count: Self.blockSize) : nil
         // Copy the common prefix, even if it is shorter than a block.
-        let head = zip(base, new).prefix { $0 == $1 }.count
-        if head > 0 {
-            steps.append(Step(new: [], old: 0..<head))
-            done = head
+        let prefixLength = zip(base, new).prefix { $0 == $1 }.count
+        if prefixLength > 0 {
+            steps.append(Step(literal: [], copied: 0..<prefixLength))
+            covered = prefixLength
         }
-        while var sum = rolling, at + Self.block <= new.count {
-            if at >= done, let start = blocks[sum.value],
-                base[start..<(start + Self.block)] == new[at..<(at + Self.block)]
+        while var hash = rolling, at + Self.blockSize <= new.count {
+            if at >= covered, let start = blocks[hash.value],
+                base[start..<(start + Self.blockSize)] == new[at..<(at + Self.blockSize)]
             {
-                let match = Self.stretch(base, start, new: new, at: at, from: done)
-                steps.append(Step(new: Array(new[done..<match.at]), old: match.old))
-                done = match.at + match.old.count
+                let match = Self.extendMatch(base, start, new: new, at: at, from: covered)
+                steps.append(Step(literal: Array(new[covered..<match.at]), copied: match.old))
+                covered = match.at + match.old.count
             }
-            let next = max(at + 1, done)
-            guard next + Self.block <= new.count, steps.count < Self.stepsMax - 2 else { break }
+            let next = max(at + 1, covered)
+            guard next + Self.blockSize <= new.count, steps.count < Self.stepsMax - 2 else { break }
             if next == at + 1 {
-                sum.roll(out: new[at], in: new[at + Self.block])
+                hash.roll(out: new[at], in: new[at + Self.blockSize])
             } else {
-                sum = Rolling(new, start: next, count: Self.block)
+                hash = RollingHash(new, start: next, count: Self.blockSize)
             }
-            rolling = sum
+            rolling = hash
             at = next
         }
         // Copy the common suffix too.
-        var tail = 0
-        while tail < min(new.count - done, base.count),
-            base[base.count - 1 - tail] == new[new.count - 1 - tail]
+        var suffixLength = 0
+        while suffixLength < min(new.count - covered, base.count),
+            base[base.count - 1 - suffixLength] == new[new.count - 1 - suffixLength]
         {
-            tail += 1
+            suffixLength += 1
         }
-        if done < new.count {
+        if covered < new.count {
             steps.append(
                 Step(
-                    new: Array(new[done..<(new.count - tail)]),
-                    old: (base.count - tail)..<base.count))
+                    literal: Array(new[covered..<(new.count - suffixLength)]),
+                    copied: (base.count - suffixLength)..<base.count))
         }
         self.steps = steps
     }
 
-    private static func stretch(
-        _ base: [UInt8], _ start: Int, new: [UInt8], at: Int, from done: Int
+    private static func extendMatch(
+        _ base: [UInt8], _ start: Int, new: [UInt8], at: Int, from covered: Int
     ) -> (at: Int, old: Range<Int>) {
-        var (first, place) = (start, at)
-        while first > 0, place > done, base[first - 1] == new[place - 1] {
-            first -= 1
-            place -= 1
+        var (baseStart, newStart) = (start, at)
+        while baseStart > 0, newStart > covered, base[baseStart - 1] == new[newStart - 1] {
+            baseStart -= 1
+            newStart -= 1
         }
-        var (last, end) = (start + block, at + block)
-        while last < base.count, end < new.count, base[last] == new[end] {
-            last += 1
-            end += 1
+        var (baseEnd, newEnd) = (start + blockSize, at + blockSize)
+        while baseEnd < base.count, newEnd < new.count, base[baseEnd] == new[newEnd] {
+            baseEnd += 1
+            newEnd += 1
         }
-        return (place, first..<last)
+        return (newStart, baseStart..<baseEnd)
     }
 
     /// Decodes a patch whose output has at most `limit` bytes.
@@ -98,10 +99,10 @@ package struct Patch: Hashable, Sendable {
             let length = try reader.count("new", limit: limit)
             let new = try reader.take(length)
             let start = try reader.count("start", limit: limit)
-            let old = try reader.count("length", limit: limit)
-            total += length + old
+            let copiedCount = try reader.count("length", limit: limit)
+            total += length + copiedCount
             guard total <= limit else { throw .tooLong("patch", total, limit: limit) }
-            steps.append(Step(new: new, old: start..<(start + old)))
+            steps.append(Step(literal: new, copied: start..<(start + copiedCount)))
         }
         self.steps = steps
     }
@@ -109,10 +110,10 @@ package struct Patch: Hashable, Sendable {
     package func encode(to writer: inout WireWriter) {
         writer.count(steps.count)
         for step in steps {
-            writer.count(step.new.count)
-            writer.append(step.new)
-            writer.count(step.old.lowerBound)
-            writer.count(step.old.count)
+            writer.count(step.literal.count)
+            writer.append(step.literal)
+            writer.count(step.copied.lowerBound)
+            writer.count(step.copied.count)
         }
     }
 
@@ -120,28 +121,29 @@ package struct Patch: Hashable, Sendable {
     package func apply(to base: [UInt8]) -> [UInt8]? {
         var bytes: [UInt8] = []
         for step in steps {
-            guard step.old.upperBound <= base.count else { return nil }
-            bytes += step.new
-            bytes += base[step.old]
+            guard step.copied.upperBound <= base.count else { return nil }
+            bytes += step.literal
+            bytes += base[step.copied]
         }
         return bytes
     }
 }
 
 /// A hash of a sliding window, updated in constant time per byte (Rabin and Karp, 1987).
-private struct Rolling {
+private struct RollingHash {
     private static let factor: UInt64 = 0x9e37_79b9_7f4a_7c15
     private(set) var value: UInt64 = 0
-    private var leaving: UInt64 = 1
+    private var oldestByteWeight: UInt64 = 1
 
     init(_ bytes: [UInt8], start: Int, count: Int) {
         for index in start..<(start + count) {
             value = value &* Self.factor &+ UInt64(bytes[index]) &+ 1
-            if index > start { leaving = leaving &* Self.factor }
+            if index > start { oldestByteWeight = oldestByteWeight &* Self.factor }
         }
     }
 
     mutating func roll(out: UInt8, in next: UInt8) {
-        value = (value &- (UInt64(out) &+ 1) &* leaving) &* Self.factor &+ UInt64(next) &+ 1
+        value =
+            (value &- (UInt64(out) &+ 1) &* oldestByteWeight) &* Self.factor &+ UInt64(next) &+ 1
     }
 }

@@ -1,27 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A bit set of the indices of a release's chunks.
-struct Places: Sendable {
+struct ChunkSet: Sendable {
     private var words: [UInt64] = []
 
-    func contains(_ place: Int) -> Bool {
-        let word = place >> 6
-        return word < words.count && words[word] >> UInt64(place & 63) & 1 == 1
+    func contains(_ index: Int) -> Bool {
+        let word = index >> 6
+        return word < words.count && words[word] >> UInt64(index & 63) & 1 == 1
     }
 
     /// The caller must check `range` against the limits of a manifest, because the set grows to
     /// fit.
     mutating func insert(_ range: Range<Int>) {
-        let most = (range.upperBound + 63) >> 6
-        if words.count < most { words += [UInt64](repeating: 0, count: most - words.count) }
-        var place = range.lowerBound
-        while place < range.upperBound {
-            if place & 63 == 0, place + 64 <= range.upperBound {
-                words[place >> 6] = .max
-                place += 64
+        let wordCount = (range.upperBound + 63) >> 6
+        if words.count < wordCount {
+            words += [UInt64](repeating: 0, count: wordCount - words.count)
+        }
+        var index = range.lowerBound
+        while index < range.upperBound {
+            if index & 63 == 0, index + 64 <= range.upperBound {
+                words[index >> 6] = .max
+                index += 64
             } else {
-                words[place >> 6] |= 1 << UInt64(place & 63)
-                place += 1
+                words[index >> 6] |= 1 << UInt64(index & 63)
+                index += 1
             }
         }
     }

@@ -26,7 +26,7 @@ package struct ContentExchange: Sendable {
 
     struct Peer {
         var certificate: Certificate
-        let isNear: Bool
+        let isLAN: Bool
         var inventory: PeerInventory = PeerInventory()
         var window: RequestWindow
         /// Whether a request has timed out since its last response with chunks.
@@ -34,17 +34,17 @@ package struct ContentExchange: Sendable {
     }
 
     /// The rate limit for chunks from other sites.
-    package var farBytesPerSecond: Int?
+    package var wanBytesPerSecond: Int?
     /// Whether the download hours allow requesting chunks from other sites now.
-    package var isFarOpen: Bool = true
+    package var isWANOpen: Bool = true
     package private(set) var counters: Counters<ContentEvent> = Counters()
     /// The bytes received from other sites, and from this one.
-    package private(set) var farBytes: UInt64 = 0
-    package private(set) var nearBytes: UInt64 = 0
+    package private(set) var wanBytes: UInt64 = 0
+    package private(set) var lanBytes: UInt64 = 0
 
     private let tuning: ContentTuning
     private(set) var peers: [UInt64: Peer] = [:]
-    private var fetches: [Digest: Fetch] = [:]
+    private var fetches: [Digest: ReleaseDownload] = [:]
     private var seeder: ContentSeeder = ContentSeeder()
     private var scheduler: RequestScheduler
     private var nextAnnouncement: Instant
@@ -64,39 +64,39 @@ package struct ContentExchange: Sendable {
 
     /// `chunksMissing` is `Int.max` until the manifest has arrived.
     package func progress(_ manifest: Digest) -> (bytes: UInt64, chunksMissing: Int)? {
-        fetches[manifest].map { ($0.bytesHere, $0.layout == nil ? .max : $0.missing) }
+        fetches[manifest].map { ($0.storedBytes, $0.layout == nil ? .max : $0.missing) }
     }
 
     /// The bytes that have arrived of each wanted release; empty outside the download hours.
     package var downloads: [Digest: UInt64] {
-        isFarOpen ? fetches.mapValues { $0.bytesHere &+ UInt64($0.manifestBytes.count) } : [:]
+        isWANOpen ? fetches.mapValues { $0.storedBytes &+ UInt64($0.manifestBytes.count) } : [:]
     }
 
     /// The indices of the chunks that a download still needs, in order.
     package func missing(_ manifest: Digest) -> [Range<Int>] {
         guard let fetch = fetches[manifest] else { return [] }
-        return fetch.chunks.indices.filter { fetch.chunks[$0] != .here }.ranges
+        return fetch.chunks.indices.filter { fetch.chunks[$0] != .stored }.ranges
     }
 
     /// The missing chunks that no peer can supply; empty while a request is outstanding.
-    package func unfound(_ manifest: Digest) -> [Digest] {
+    package func unavailableChunks(_ manifest: Digest) -> [Digest] {
         guard let fetch = fetches[manifest], let layout = fetch.layout,
-            !fetch.chunks.contains(.asked)
+            !fetch.chunks.contains(.requested)
         else { return [] }
         var indices: [Int] = fetch.chunks.indices.filter { fetch.chunks[$0] == .missing }
         for peer in peers.values {
             guard let offer = peer.inventory.trustedOffer(of: manifest, tuning) else { continue }
-            let lacking: Set<Int> = peer.inventory.lacking[manifest] ?? []
-            indices.removeAll { offer.contains($0) && !lacking.contains($0) }
+            let unavailable: Set<Int> = peer.inventory.unavailable[manifest] ?? []
+            indices.removeAll { offer.contains($0) && !unavailable.contains($0) }
         }
         return indices.map { layout.chunks[$0].id }
     }
 
     // MARK: Links and time
 
-    package mutating func linkUp(_ link: UInt64, _ certificate: Certificate, isNear: Bool) {
-        let window = RequestWindow(isNear: isNear, tuning: tuning)
-        peers[link] = Peer(certificate: certificate, isNear: isNear, window: window)
+    package mutating func linkUp(_ link: UInt64, _ certificate: Certificate, isLAN: Bool) {
+        let window = RequestWindow(isLAN: isLAN, tuning: tuning)
+        peers[link] = Peer(certificate: certificate, isLAN: isLAN, window: window)
         for manifest in seeder.manifests { offer(manifest, to: [link]) }
     }
 
@@ -129,16 +129,18 @@ package struct ContentExchange: Sendable {
                 peers[link]?.isSlow = true
                 requeue(request)
             }
-            peers[link]?.inventory.expireLacks(at: now)
+            peers[link]?.inventory.expireUnavailable(at: now)
         }
-        if let farBytesPerSecond { scheduler.refill(bytesPerSecond: farBytesPerSecond, at: now) }
+        if let wanBytesPerSecond { scheduler.refill(bytesPerSecond: wanBytesPerSecond, at: now) }
         if nextAnnouncement <= now {
-            nextAnnouncement = now.advanced(by: tuning.tellPause)
+            nextAnnouncement = now.advanced(by: tuning.announceInterval)
             for manifest in fetches.keys.sorted() {
-                guard let fresh = fetches[manifest]?.fresh, !fresh.isEmpty else { continue }
-                fetches[manifest]?.fresh = []
-                let links = links { $0.isNear && $0.inventory.offers[manifest]?.isWhole != true }
-                offer(manifest, only: fresh, to: links)
+                guard let unannounced = fetches[manifest]?.unannounced, !unannounced.isEmpty else {
+                    continue
+                }
+                fetches[manifest]?.unannounced = []
+                let links = links { $0.isLAN && $0.inventory.offers[manifest]?.isComplete != true }
+                offer(manifest, only: unannounced, to: links)
             }
         }
         sendRequests(now)
@@ -147,11 +149,11 @@ package struct ContentExchange: Sendable {
     // MARK: Releases
 
     /// Records that a release is completely stored, and offers it.
-    package mutating func holds(_ manifest: Digest, audience: Audience) {
-        let wasWhole: Bool = seeder.isWhole(manifest)
-        seeder.add(manifest, audience: audience, isWhole: true)
+    package mutating func markComplete(_ manifest: Digest, audience: Audience) {
+        let wasComplete: Bool = seeder.isComplete(manifest)
+        seeder.add(manifest, audience: audience, isComplete: true)
         fetches[manifest] = nil
-        if !wasWhole { offer(manifest, to: peers.keys.sorted()) }
+        if !wasComplete { offer(manifest, to: peers.keys.sorted()) }
     }
 
     /// Stops downloading and serving a release.
@@ -161,34 +163,36 @@ package struct ContentExchange: Sendable {
     }
 
     /// Starts a download. `old` is a stored release that may share most of its content.
-    package mutating func want(
+    package mutating func startDownload(
         _ manifest: Digest, byteCount: Int, audience: Audience, old: Digest?, now: Instant
     ) {
-        guard fetches[manifest] == nil, !seeder.isWhole(manifest) else { return }
-        fetches[manifest] = Fetch(manifest, byteCount: byteCount, audience: audience, old: old)
+        guard fetches[manifest] == nil, !seeder.isComplete(manifest) else { return }
+        fetches[manifest] = ReleaseDownload(
+            manifest, byteCount: byteCount, audience: audience, old: old)
         sendRequests(now)
     }
 
     /// Starts requesting chunks, once the host has reserved space for them.
-    package mutating func began(_ manifest: Digest, _ shelf: some ContentShelf, now: Instant) {
-        guard let layout = shelf.layout(manifest), let fetch = fetches[manifest] else { return }
-        fetches[manifest]?.lay(layout, old: fetch.old.flatMap(shelf.layout)) {
-            shelf.holds(manifest, $0)
+    package mutating func startChunks(_ manifest: Digest, _ store: some ContentStore, now: Instant)
+    {
+        guard let layout = store.layout(manifest), let fetch = fetches[manifest] else { return }
+        fetches[manifest]?.setLayout(layout, old: fetch.old.flatMap(store.layout)) {
+            store.hasChunk(manifest, $0)
         }
-        seeder.add(manifest, audience: fetch.audience, isWhole: false)
-        offer(manifest, to: links(where: \.isNear))
+        seeder.add(manifest, audience: fetch.audience, isComplete: false)
+        offer(manifest, to: links(where: \.isLAN))
         if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
         sendRequests(now)
     }
 
     /// Stores a chunk from a publisher or a file. Returns false if it is wrong or unwritable.
     package mutating func insert(
-        _ manifest: Digest, _ index: Int, bytes: [UInt8], shelf: inout some ContentShelf
+        _ manifest: Digest, _ index: Int, bytes: [UInt8], store: inout some ContentStore
     ) -> Bool {
-        if seeder.isWhole(manifest) { return true }
+        if seeder.isComplete(manifest) { return true }
         guard fetches[manifest]?.chunks.indices.contains(index) == true else { return false }
-        if fetches[manifest]?.chunks[index] == .here { return true }
-        guard store(bytes, as: [index], of: manifest, shelf: &shelf) == .stored else {
+        if fetches[manifest]?.chunks[index] == .stored { return true }
+        guard storeChunks(bytes, as: [index], of: manifest, store: &store) == .stored else {
             return false
         }
         if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
@@ -201,9 +205,12 @@ package struct ContentExchange: Sendable {
         peers.compactMap { isIncluded($0.value) ? $0.key : nil }.sorted()
     }
 
-    private mutating func offer(_ manifest: Digest, only fresh: [Int]? = nil, to links: [UInt64]) {
-        let states: [Fetch.Chunk] = fetches[manifest]?.chunks ?? []
-        let chunks: [Range<Int>] = (fresh ?? states.indices.filter { states[$0] == .here }).ranges
+    private mutating func offer(
+        _ manifest: Digest, only unannounced: [Int]? = nil, to links: [UInt64]
+    ) {
+        let states: [ReleaseDownload.ChunkState] = fetches[manifest]?.chunks ?? []
+        let chunks: [Range<Int>] = (unannounced ?? states.indices.filter { states[$0] == .stored })
+            .ranges
         for link in links {
             guard let certificate = peers[link]?.certificate else { continue }
             let messages = seeder.offers(of: manifest, chunks: chunks, to: certificate)
@@ -213,19 +220,19 @@ package struct ContentExchange: Sendable {
 
     private mutating func sendRequests(_ now: Instant) {
         guard !fetches.isEmpty else { return }
-        let nearFirst: [UInt64] = links(where: \.isNear) + links { !$0.isNear }
+        let lanFirst: [UInt64] = links(where: \.isLAN) + links { !$0.isLAN }
         for (manifest, var fetch) in fetches.sorted(by: { $0.key < $1.key }) {
-            for link in nearFirst {
+            for link in lanFirst {
                 guard peers[link]?.inventory.trustedOffer(of: manifest, tuning) != nil,
                     var peer = peers.removeValue(forKey: link)
                 else { continue }
                 var messages: [ContentMessage] = []
                 if fetch.layout == nil {
                     messages = scheduler.requestManifest(for: &fetch, from: &peer, now: now)
-                } else if peer.isNear || isFarOpen {
+                } else if peer.isLAN || isWANOpen {
                     messages = scheduler.requestChunks(
                         for: &fetch, from: &peer, others: Array(peers.values),
-                        isRateLimited: farBytesPerSecond != nil, now: now)
+                        isRateLimited: wanBytesPerSecond != nil, now: now)
                 }
                 peers[link] = peer
                 effects += messages.map { .send(link, $0) }
@@ -235,14 +242,14 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func requeue(_ request: RequestWindow.Request) {
-        if request.chunks.isEmpty { fetches[request.manifest]?.isManifestAsked = false }
-        fetches[request.manifest]?.release(request.chunks)
+        if request.chunks.isEmpty { fetches[request.manifest]?.isManifestRequested = false }
+        fetches[request.manifest]?.requeue(request.chunks)
     }
 
     // MARK: Receiving
 
     package mutating func receive(
-        _ bytes: [UInt8], from link: UInt64, _ shelf: inout some ContentShelf, now: Instant
+        _ bytes: [UInt8], from link: UInt64, _ store: inout some ContentStore, now: Instant
     ) {
         guard let certificate = peers[link]?.certificate else { return counters.add(.late) }
         let message: ContentMessage
@@ -257,7 +264,7 @@ package struct ContentExchange: Sendable {
             if isAccepted == false { counters.add(.offerOverLimit) }
         case .get(let id, let manifest, let wanted):
             let response = seeder.response(
-                to: wanted, of: manifest, from: certificate, shelf: &shelf, counters: &counters)
+                to: wanted, of: manifest, from: certificate, store: &store, counters: &counters)
             effects.append(.send(link, .give(id, response)))
         case .give(let id, let response):
             guard let request = peers[link]?.window.complete(id, at: now) else {
@@ -266,28 +273,30 @@ package struct ContentExchange: Sendable {
             if request.chunks.isEmpty {
                 receiveManifest(response, of: request.manifest, from: link, now: now)
             } else {
-                receiveChunks(response, to: request, from: link, shelf: &shelf, now: now)
+                receiveChunks(response, to: request, from: link, store: &store, now: now)
             }
         }
     }
 
     private mutating func receiveManifest(
-        _ response: ContentMessage.Given, of manifest: Digest, from link: UInt64, now: Instant
+        _ response: ContentMessage.Response, of manifest: Digest, from link: UInt64, now: Instant
     ) {
         guard var fetch = fetches[manifest], fetch.layout == nil else {
             return counters.add(.answerLate)
         }
         defer { fetches[manifest] = fetch }
-        fetch.isManifestAsked = false
+        fetch.isManifestRequested = false
         guard case .bytes(let part) = response, !part.isEmpty,
             fetch.manifestBytes.count + part.count <= fetch.manifestByteCount
-        else { return recordLack([PeerInventory.manifestIndex], of: manifest, on: link, now: now) }
+        else {
+            return markUnavailable([PeerInventory.manifestIndex], of: manifest, on: link, now: now)
+        }
         count(bytes: part.count, from: link)
         fetch.manifestBytes += part
         guard fetch.manifestBytes.count == fetch.manifestByteCount else { return }
         if Manifest.id(ofManifest: fetch.manifestBytes) == manifest {
             // Nothing more is requested until the host calls `startChunks`.
-            fetch.isManifestAsked = true
+            fetch.isManifestRequested = true
             effects.append(.manifest(manifest, fetch.manifestBytes))
         } else {
             counters.add(.manifestWrong)
@@ -297,20 +306,20 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func receiveChunks(
-        _ response: ContentMessage.Given, to request: RequestWindow.Request, from link: UInt64,
-        shelf: inout some ContentShelf, now: Instant
+        _ response: ContentMessage.Response, to request: RequestWindow.Request, from link: UInt64,
+        store: inout some ContentStore, now: Instant
     ) {
         let manifest: Digest = request.manifest
         guard fetches[manifest] != nil else { return counters.add(.answerLate) }
         peers[link]?.isSlow = false
         let bytes: [UInt8]
         switch response {
-        case .bytes(let whole):
-            bytes = whole
-            count(bytes: whole.count, from: link)
+        case .bytes(let payload):
+            bytes = payload
+            count(bytes: payload.count, from: link)
         case .patch(let patch):
             guard let old = fetches[manifest]?.old,
-                let base = shelf.concatenate(request.base, of: old),
+                let base = store.concatenate(request.base, of: old),
                 let patched = patch.apply(to: base)
             else {
                 // The base is no longer intact here, so the next request names none.
@@ -321,10 +330,10 @@ package struct ContentExchange: Sendable {
             bytes = patched
             count(bytes: patch.newByteCount, from: link)
         case .lack:
-            recordLack(request.chunks, of: manifest, on: link, now: now)
+            markUnavailable(request.chunks, of: manifest, on: link, now: now)
             return requeue(request)
         }
-        switch store(bytes, as: request.chunks, of: manifest, shelf: &shelf) {
+        switch storeChunks(bytes, as: request.chunks, of: manifest, store: &store) {
         case .stored: break
         case .corrupt:
             counters.add(.chunkWrong)
@@ -341,8 +350,8 @@ package struct ContentExchange: Sendable {
     private enum StoreResult { case stored, corrupt, unwritable }
 
     /// Verifies and stores concatenated chunks, up to the first failure.
-    private mutating func store(
-        _ bytes: [UInt8], as indices: [Int], of manifest: Digest, shelf: inout some ContentShelf
+    private mutating func storeChunks(
+        _ bytes: [UInt8], as indices: [Int], of manifest: Digest, store: inout some ContentStore
     ) -> StoreResult {
         guard let chunks = fetches[manifest]?.layout?.chunks,
             bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) })
@@ -352,25 +361,25 @@ package struct ContentExchange: Sendable {
             let chunk = Array(rest.prefix(Int(chunks[index].byteCount)))
             rest = rest.dropFirst(chunk.count)
             guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
-            guard shelf.write(manifest, index, bytes: chunk) else { return .unwritable }
-            fetches[manifest]?.arrived(index)
+            guard store.write(manifest, index, bytes: chunk) else { return .unwritable }
+            fetches[manifest]?.markStored(index)
         }
         return .stored
     }
 
-    private mutating func recordLack(
+    private mutating func markUnavailable(
         _ indices: [Int], of manifest: Digest, on link: UInt64, now: Instant
     ) {
         counters.add(.answerLacking)
-        let retryAt: Instant = now.advanced(by: tuning.lackPause)
-        peers[link]?.inventory.recordLack(indices, of: manifest, until: retryAt)
+        let retryAt: Instant = now.advanced(by: tuning.retryDelay)
+        peers[link]?.inventory.markUnavailable(indices, of: manifest, until: retryAt)
     }
 
     private mutating func count(bytes: Int, from link: UInt64) {
-        if peers[link]?.isNear == true {
-            nearBytes += UInt64(bytes)
+        if peers[link]?.isLAN == true {
+            lanBytes += UInt64(bytes)
         } else {
-            farBytes += UInt64(bytes)
+            wanBytes += UInt64(bytes)
         }
     }
 }

@@ -13,17 +13,17 @@ package enum ContentMessage: Hashable, Sendable {
     /// Announces that the sender has a release, or chunks of it in addition to earlier offers.
     case offer(Digest, Offer)
     /// Requests chunks or a part of a manifest. The number identifies the request.
-    case get(UInt32, Digest, Wanted)
+    case get(UInt32, Digest, Request)
     /// Responds to the request with that number.
-    case give(UInt32, Given)
+    case give(UInt32, Response)
 
     package enum Offer: Hashable, Sendable {
-        case whole
+        case complete
         /// Ranges of chunk indices.
         case parts([Range<Int>])
     }
 
-    package enum Wanted: Hashable, Sendable {
+    package enum Request: Hashable, Sendable {
         /// The bytes of the manifest, starting at an offset.
         case manifest(offset: Int)
         /// Ranges of chunk indices. With a base, the response may be a patch against it.
@@ -33,15 +33,15 @@ package enum ContentMessage: Hashable, Sendable {
     /// Chunks of another release that the requester already has.
     package struct Base: Hashable, Sendable {
         package let manifest: Digest
-        package let places: [Range<Int>]
+        package let chunks: [Range<Int>]
 
-        package init(manifest: Digest, places: [Range<Int>]) {
+        package init(manifest: Digest, chunks: [Range<Int>]) {
             self.manifest = manifest
-            self.places = places
+            self.chunks = chunks
         }
     }
 
-    package enum Given: Hashable, Sendable {
+    package enum Response: Hashable, Sendable {
         /// The requested part of the manifest, or the concatenated chunks.
         case bytes([UInt8])
         /// A delta from the request's base to the concatenated chunks.
@@ -57,8 +57,8 @@ package enum ContentMessage: Hashable, Sendable {
     }
 
     static let rangesMax = 4096
-    static let placesMax = 128
-    static let givenBytesMax = 900 << 10
+    static let requestChunksMax = 128
+    static let responseBytesMax = 900 << 10
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
@@ -67,20 +67,20 @@ package enum ContentMessage: Hashable, Sendable {
             writer.u8(Tag.offer.rawValue)
             writer.append(manifest)
             switch offer {
-            case .whole: writer.u8(0)
+            case .complete: writer.u8(0)
             case .parts(let ranges):
                 writer.u8(1)
                 Self.encode(ranges, to: &writer)
             }
-        case .get(let request, let manifest, let wanted):
+        case .get(let id, let manifest, let wanted):
             writer.u8(Tag.get.rawValue)
-            writer.u32(request)
+            writer.u32(id)
             writer.append(manifest)
             Self.encode(wanted, to: &writer)
-        case .give(let request, let given):
+        case .give(let id, let response):
             writer.u8(Tag.give.rawValue)
-            writer.u32(request)
-            switch given {
+            writer.u32(id)
+            switch response {
             case .bytes(let bytes):
                 writer.u8(0)
                 writer.long(bytes)
@@ -93,7 +93,7 @@ package enum ContentMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    private static func encode(_ wanted: Wanted, to writer: inout WireWriter) {
+    private static func encode(_ wanted: Request, to writer: inout WireWriter) {
         switch wanted {
         case .manifest(let offset):
             writer.u8(0)
@@ -103,7 +103,7 @@ package enum ContentMessage: Hashable, Sendable {
             encode(ranges, to: &writer)
             if let base {
                 writer.append(base.manifest)
-                encode(base.places, to: &writer)
+                encode(base.chunks, to: &writer)
             }
         }
     }
@@ -136,10 +136,13 @@ package enum ContentMessage: Hashable, Sendable {
     }
 
     /// Decodes ranges, and enforces the limit on the chunks of one request.
-    private static func few(_ reader: inout WireReader) throws(WireError) -> [Range<Int>] {
+    private static func requestRanges(_ reader: inout WireReader) throws(WireError) -> [Range<Int>]
+    {
         let ranges = try ranges(&reader)
         let count = ranges.reduce(0) { $0 + $1.count }
-        guard count <= placesMax else { throw .tooLong("places", count, limit: placesMax) }
+        guard count <= requestChunksMax else {
+            throw .tooLong("places", count, limit: requestChunksMax)
+        }
         return ranges
     }
 
@@ -150,35 +153,36 @@ package enum ContentMessage: Hashable, Sendable {
         case .offer:
             let manifest: Digest = try reader.bytes32()
             switch try reader.u8() {
-            case 0: self = .offer(manifest, .whole)
+            case 0: self = .offer(manifest, .complete)
             case 1: self = .offer(manifest, .parts(try Self.ranges(&reader)))
             default: throw .invalid("offer")
             }
         case .get:
-            let (request, manifest): (UInt32, Digest) = (try reader.u32(), try reader.bytes32())
+            let (id, manifest): (UInt32, Digest) = (try reader.u32(), try reader.bytes32())
             switch try reader.u8() {
             case 0:
                 let offset = try reader.count(
                     "offset", limit: ContentSpecification.manifestBytesMax)
-                self = .get(request, manifest, .manifest(offset: offset))
+                self = .get(id, manifest, .manifest(offset: offset))
             case 1:
-                self = .get(request, manifest, .chunks(try Self.few(&reader), base: nil))
+                self = .get(id, manifest, .chunks(try Self.requestRanges(&reader), base: nil))
             case 2:
-                let ranges = try Self.few(&reader)
-                let base = Base(manifest: try reader.bytes32(), places: try Self.few(&reader))
-                self = .get(request, manifest, .chunks(ranges, base: base))
+                let ranges = try Self.requestRanges(&reader)
+                let base = Base(
+                    manifest: try reader.bytes32(), chunks: try Self.requestRanges(&reader))
+                self = .get(id, manifest, .chunks(ranges, base: base))
             default: throw .invalid("request")
             }
         case .give:
-            let request = try reader.u32()
+            let id = try reader.u32()
             switch try reader.u8() {
             case 0:
                 self = .give(
-                    request, .bytes(try reader.long("bytes", limit: Self.givenBytesMax)))
+                    id, .bytes(try reader.long("bytes", limit: Self.responseBytesMax)))
             case 1:
                 self = .give(
-                    request, .patch(try Patch(from: &reader, limit: Self.givenBytesMax)))
-            case 2: self = .give(request, .lack)
+                    id, .patch(try Patch(from: &reader, limit: Self.responseBytesMax)))
+            case 2: self = .give(id, .lack)
             default: throw .invalid("answer")
             }
         }

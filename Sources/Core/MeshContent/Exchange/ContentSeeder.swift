@@ -5,14 +5,14 @@ internal import MeshTrust
 
 /// Offers and serves this server's complete and partial releases to the peers that may read them.
 struct ContentSeeder {
-    private var releases: [Digest: (audience: Audience, isWhole: Bool)] = [:]
+    private var releases: [Digest: (audience: Audience, isComplete: Bool)] = [:]
 
     var manifests: [Digest] { releases.keys.sorted() }
 
-    func isWhole(_ manifest: Digest) -> Bool { releases[manifest]?.isWhole == true }
+    func isComplete(_ manifest: Digest) -> Bool { releases[manifest]?.isComplete == true }
 
-    mutating func add(_ manifest: Digest, audience: Audience, isWhole: Bool) {
-        releases[manifest] = (audience, isWhole)
+    mutating func add(_ manifest: Digest, audience: Audience, isComplete: Bool) {
+        releases[manifest] = (audience, isComplete)
     }
 
     mutating func remove(_ manifest: Digest) { releases[manifest] = nil }
@@ -21,32 +21,32 @@ struct ContentSeeder {
     func offers(of manifest: Digest, chunks: [Range<Int>], to peer: Certificate) -> [ContentMessage]
     {
         guard mayRead(manifest, peer) else { return [] }
-        if isWhole(manifest) { return [.offer(manifest, .whole)] }
+        if isComplete(manifest) { return [.offer(manifest, .complete)] }
         return stride(from: 0, to: chunks.count, by: ContentMessage.rangesMax).map {
             .offer(manifest, .parts(Array(chunks[$0...].prefix(ContentMessage.rangesMax))))
         }
     }
 
     func response(
-        to wanted: ContentMessage.Wanted, of manifest: Digest, from peer: Certificate,
-        shelf: inout some ContentShelf, counters: inout Counters<ContentEvent>
-    ) -> ContentMessage.Given {
+        to request: ContentMessage.Request, of manifest: Digest, from peer: Certificate,
+        store: inout some ContentStore, counters: inout Counters<ContentEvent>
+    ) -> ContentMessage.Response {
         guard mayRead(manifest, peer) else {
             counters.add(.requestRefused)
             return .lack
         }
-        switch wanted {
+        switch request {
         case .manifest(let offset):
-            let bytes: [UInt8] = shelf.manifestBytes(manifest) ?? []
-            let part = bytes.dropFirst(offset).prefix(ContentMessage.givenBytesMax)
+            let bytes: [UInt8] = store.manifestBytes(manifest) ?? []
+            let part = bytes.dropFirst(offset).prefix(ContentMessage.responseBytesMax)
             return part.isEmpty ? .lack : .bytes(Array(part))
         case .chunks(let ranges, let base):
-            guard let bytes = shelf.concatenate(ranges.joined(), of: manifest) else {
+            guard let bytes = store.concatenate(ranges.joined(), of: manifest) else {
                 counters.add(.chunkLacking)
                 return .lack
             }
             guard let base, mayRead(base.manifest, peer),
-                let old = shelf.concatenate(base.places.joined(), of: base.manifest)
+                let old = store.concatenate(base.chunks.joined(), of: base.manifest)
             else { return .bytes(bytes) }
             let patch = Patch(from: old, to: bytes)
             let isSmaller: Bool = patch.newByteCount + 16 * patch.steps.count < bytes.count
@@ -60,14 +60,15 @@ struct ContentSeeder {
     }
 }
 
-extension ContentShelf {
+extension ContentStore {
     /// Reads chunks; returns nil if one is missing, or if they do not fit into one response.
     mutating func concatenate(_ chunks: some Sequence<Int>, of manifest: Digest) -> [UInt8]? {
         guard let layout = layout(manifest) else { return nil }
         var bytes: [UInt8] = []
         for index in chunks {
             guard layout.chunks.indices.contains(index),
-                bytes.count + Int(layout.chunks[index].byteCount) <= ContentMessage.givenBytesMax,
+                bytes.count + Int(layout.chunks[index].byteCount)
+                    <= ContentMessage.responseBytesMax,
                 let chunk = read(manifest, index)
             else { return nil }
             bytes += chunk

@@ -5,14 +5,14 @@ package import MeshCore
 /// The storage from which `ContentExchange` serves releases, and into which it downloads them.
 ///
 /// A chunk is identified by the hash of its release's manifest and its index in `Layout.chunks`.
-package protocol ContentShelf {
+package protocol ContentStore {
     /// Returns nil if the manifest is not stored.
     func manifestBytes(_ manifest: Digest) -> [UInt8]?
     /// Returns nil if the manifest is not stored.
     func layout(_ manifest: Digest) -> Layout?
-    func holds(_ manifest: Digest, _ place: Int) -> Bool
+    func hasChunk(_ manifest: Digest, _ index: Int) -> Bool
     /// Reads a chunk and verifies its hash. Returns nil if it is missing or corrupt.
-    mutating func read(_ manifest: Digest, _ place: Int) -> [UInt8]?
+    mutating func read(_ manifest: Digest, _ index: Int) -> [UInt8]?
     /// Stores a chunk that the caller has verified, and returns whether that succeeded.
-    mutating func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool
+    mutating func write(_ manifest: Digest, _ index: Int, bytes: [UInt8]) -> Bool
 }

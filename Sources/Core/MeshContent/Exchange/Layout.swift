@@ -17,7 +17,7 @@ package final class Layout: Sendable {
     /// All occurrences of each chunk, by chunk index.
     package let positions: [[Position]]
     /// For each file, the indices of its chunks.
-    package let places: [[Int32]]
+    package let chunkIndices: [[Int32]]
     /// A hash of each file's content, which is the same on every server.
     package let etags: [String]
 
@@ -25,27 +25,27 @@ package final class Layout: Sendable {
         self.manifest = manifest
         var chunks: [Manifest.Chunk] = []
         var positions: [[Position]] = []
-        var places: [[Int32]] = []
-        var known: [Digest: Int32] = [:]
+        var chunkIndices: [[Int32]] = []
+        var indexByHash: [Digest: Int32] = [:]
         for (index, file) in manifest.files.enumerated() {
             var offset: UInt64 = 0
             var list: [Int32] = []
             list.reserveCapacity(file.chunks.count)
             for chunk in file.chunks {
-                let place: Int32
-                if let found = known[chunk.id] {
-                    place = found
+                let chunkIndex: Int32
+                if let found = indexByHash[chunk.id] {
+                    chunkIndex = found
                 } else {
-                    place = Int32(chunks.count)
-                    known[chunk.id] = place
+                    chunkIndex = Int32(chunks.count)
+                    indexByHash[chunk.id] = chunkIndex
                     chunks.append(chunk)
                     positions.append([])
                 }
-                positions[Int(place)].append(Position(file: index, offset: offset))
-                list.append(place)
+                positions[Int(chunkIndex)].append(Position(file: index, offset: offset))
+                list.append(chunkIndex)
                 offset += UInt64(chunk.byteCount)
             }
-            places.append(list)
+            chunkIndices.append(list)
         }
         etags = manifest.files.map { file in
             var ids: [UInt8] = []
@@ -55,7 +55,7 @@ package final class Layout: Sendable {
         }
         self.chunks = chunks
         self.positions = positions
-        self.places = places
+        self.chunkIndices = chunkIndices
     }
 
     /// Finds the chunks of an older release against which the changed chunks can be patched.
@@ -70,13 +70,13 @@ package final class Layout: Sendable {
         let oldIDs = Set(old.chunks.map(\.id))
         var found: [Int: (run: [Int], base: [Int])] = [:]
         for (index, file) in manifest.files.enumerated() {
-            guard let other = oldFiles[file.path] else { continue }
-            let theirs = old.manifest.files[other].chunks.map(\.id)
+            guard let oldFile = oldFiles[file.path] else { continue }
+            let oldChunks = old.manifest.files[oldFile].chunks.map(\.id)
             var cursor = 0
             var start = 0
             while start < file.chunks.count {
                 if oldIDs.contains(file.chunks[start].id) {
-                    if let at = theirs[cursor...].firstIndex(of: file.chunks[start].id) {
+                    if let at = oldChunks[cursor...].firstIndex(of: file.chunks[start].id) {
                         cursor = at + 1
                     }
                     start += 1
@@ -87,16 +87,18 @@ package final class Layout: Sendable {
                 // The base ends at the next chunk that both versions share, or with the file.
                 let stop =
                     end < file.chunks.count
-                    ? theirs[cursor...].firstIndex(of: file.chunks[end].id) ?? cursor
-                    : theirs.count
-                let run = Self.distinct(places[index][start..<end])
-                let base = old.places[other][cursor..<max(cursor, stop)].map(Int.init)
+                    ? oldChunks[cursor...].firstIndex(of: file.chunks[end].id) ?? cursor
+                    : oldChunks.count
+                let run = Self.distinct(chunkIndices[index][start..<end])
+                let base = old.chunkIndices[oldFile][cursor..<max(cursor, stop)].map(Int.init)
                 // A run that does not fit into one response is requested without a base.
                 if !base.isEmpty, base.count <= 32, run.count <= 32,
-                    size(of: run) <= ContentMessage.givenBytesMax,
-                    old.size(of: base) <= ContentMessage.givenBytesMax
+                    size(of: run) <= ContentMessage.responseBytesMax,
+                    old.size(of: base) <= ContentMessage.responseBytesMax
                 {
-                    for place in run where found[place] == nil { found[place] = (run, base) }
+                    for chunkIndex in run where found[chunkIndex] == nil {
+                        found[chunkIndex] = (run, base)
+                    }
                 }
                 start = end
             }
@@ -104,12 +106,12 @@ package final class Layout: Sendable {
         return found
     }
 
-    private func size(of places: [Int]) -> Int {
-        places.reduce(0) { $0 + Int(chunks[$1].byteCount) }
+    private func size(of chunkIndices: [Int]) -> Int {
+        chunkIndices.reduce(0) { $0 + Int(chunks[$1].byteCount) }
     }
 
-    private static func distinct(_ places: ArraySlice<Int32>) -> [Int] {
+    private static func distinct(_ chunkIndices: ArraySlice<Int32>) -> [Int] {
         var seen: Set<Int32> = []
-        return places.filter { seen.insert($0).inserted }.map(Int.init)
+        return chunkIndices.filter { seen.insert($0).inserted }.map(Int.init)
     }
 }

@@ -5,10 +5,10 @@ internal import MeshCore
 /// What a peer has offered of each release, and what it has failed to deliver.
 struct PeerInventory {
     enum Offer {
-        case whole
-        case parts(Places)
+        case complete
+        case parts(ChunkSet)
 
-        var isWhole: Bool { if case .whole = self { true } else { false } }
+        var isComplete: Bool { if case .complete = self { true } else { false } }
 
         func contains(_ index: Int) -> Bool {
             if case .parts(let indices) = self { indices.contains(index) } else { true }
@@ -23,17 +23,19 @@ struct PeerInventory {
 
     private(set) var offers: [Digest: Offer] = [:]
     /// The chunks that the peer offered but did not have. They are not requested until `retryAt`.
-    private(set) var lacking: [Digest: Set<Int>] = [:]
+    private(set) var unavailable: [Digest: Set<Int>] = [:]
     private var retryAt: Instant?
     private var corruptResponses: [Digest: Int] = [:]
 
     /// Returns nil also if the peer has sent too much corrupt data of the release.
     func trustedOffer(of manifest: Digest, _ tuning: ContentTuning) -> Offer? {
-        corruptResponses[manifest, default: 0] < tuning.strikes ? offers[manifest] : nil
+        corruptResponses[manifest, default: 0] < tuning.corruptResponsesMax ? offers[manifest] : nil
     }
 
     /// - Returns: false if the offer exceeds a limit.
-    mutating func add(_ offer: ContentMessage.Offer, of manifest: Digest, wanted: [Digest: Fetch])
+    mutating func add(
+        _ offer: ContentMessage.Offer, of manifest: Digest, wanted: [Digest: ReleaseDownload]
+    )
         -> Bool
     {
         if offers[manifest] == nil, offers.count >= Self.offersMax {
@@ -43,12 +45,12 @@ struct PeerInventory {
             offers[unwanted] = nil
         }
         guard case .parts(let ranges) = offer,
-            case .parts(var indices) = offers[manifest] ?? .parts(Places())
+            case .parts(var indices) = offers[manifest] ?? .parts(ChunkSet())
         else {
-            offers[manifest] = .whole
+            offers[manifest] = .complete
             return true
         }
-        let unwantedParts: Int = offers.count { !$0.value.isWhole && wanted[$0.key] == nil }
+        let unwantedParts: Int = offers.count { !$0.value.isComplete && wanted[$0.key] == nil }
         let count: Int = wanted[manifest]?.layout?.chunks.count ?? ContentSpecification.chunksMax
         guard wanted[manifest] != nil || unwantedParts < Self.unwantedPartsMax,
             ranges.allSatisfy({ $0.upperBound <= count })
@@ -62,12 +64,12 @@ struct PeerInventory {
         corruptResponses[manifest, default: 0] += 1
     }
 
-    mutating func recordLack(_ indices: [Int], of manifest: Digest, until retryAt: Instant) {
-        lacking[manifest, default: []].formUnion(indices)
+    mutating func markUnavailable(_ indices: [Int], of manifest: Digest, until retryAt: Instant) {
+        unavailable[manifest, default: []].formUnion(indices)
         self.retryAt = retryAt
     }
 
-    mutating func expireLacks(at now: Instant) {
-        if let retryAt, retryAt <= now { lacking = [:] }
+    mutating func expireUnavailable(at now: Instant) {
+        if let retryAt, retryAt <= now { unavailable = [:] }
     }
 }

@@ -3,11 +3,11 @@
 internal import MeshCore
 
 /// The state of one release's download: first its manifest, then each of its chunks.
-struct Fetch {
-    enum Chunk: UInt8 {
+struct ReleaseDownload {
+    enum ChunkState: UInt8 {
         case missing
-        case asked
-        case here
+        case requested
+        case stored
     }
 
     let manifest: Digest
@@ -16,16 +16,16 @@ struct Fetch {
     /// The manifest of a stored release against which peers may send patches.
     let old: Digest?
     var manifestBytes: [UInt8] = []
-    var isManifestAsked = false
+    var isManifestRequested = false
     var layout: Layout?
-    var chunks: [Chunk] = []
+    var chunks: [ChunkState] = []
     var missing = 0
     /// The index at which the search for missing chunks resumes.
     var cursor = 0
     var bases: [Int: (run: [Int], base: [Int])] = [:]
     /// The chunks that have arrived since the last announcement to peers.
-    var fresh: [Int] = []
-    var bytesHere: UInt64 = 0
+    var unannounced: [Int] = []
+    var storedBytes: UInt64 = 0
 
     init(_ manifest: Digest, byteCount: Int, audience: Audience, old: Digest?) {
         self.manifest = manifest
@@ -36,22 +36,22 @@ struct Fetch {
 
     var isComplete: Bool { layout != nil && missing == 0 }
 
-    mutating func lay(_ layout: Layout, old: Layout?, holds: (Int) -> Bool) {
+    mutating func setLayout(_ layout: Layout, old: Layout?, isStored: (Int) -> Bool) {
         self.layout = layout
-        chunks = layout.chunks.indices.map { holds($0) ? .here : .missing }
-        missing = chunks.count { $0 != .here }
-        bytesHere = zip(layout.chunks, chunks).reduce(0) {
-            $0 + ($1.1 == .here ? UInt64($1.0.byteCount) : 0)
+        chunks = layout.chunks.indices.map { isStored($0) ? .stored : .missing }
+        missing = chunks.count { $0 != .stored }
+        storedBytes = zip(layout.chunks, chunks).reduce(0) {
+            $0 + ($1.1 == .stored ? UInt64($1.0.byteCount) : 0)
         }
         if missing > 0, let old { bases = layout.bases(in: old) }
     }
 
-    mutating func arrived(_ place: Int) {
-        guard chunks[place] != .here, let layout else { return }
-        chunks[place] = .here
+    mutating func markStored(_ chunk: Int) {
+        guard chunks[chunk] != .stored, let layout else { return }
+        chunks[chunk] = .stored
         missing -= 1
-        bytesHere += UInt64(layout.chunks[place].byteCount)
-        fresh.append(place)
+        storedBytes += UInt64(layout.chunks[chunk].byteCount)
+        unannounced.append(chunk)
     }
 
     /// Chooses the chunks of the next request to a peer, rarest first, and marks them as requested.
@@ -62,49 +62,52 @@ struct Fetch {
     ///   - hasNearerSource: whether a nearer peer has it, and will be asked instead.
     ///   - holders: how many other peers have it.
     mutating func next(
-        _ tuning: ContentTuning, bytes most: Int, has: (Int) -> Bool, isElsewhere: (Int) -> Bool,
+        _ tuning: ContentTuning, bytes bytesMax: Int, has: (Int) -> Bool,
+        hasNearerSource: (Int) -> Bool,
         holders: (Int) -> Int
-    ) -> (places: [Int], base: [Int]?)? {
+    ) -> (indices: [Int], base: [Int]?)? {
         guard let layout, missing > 0 else { return nil }
         var candidates: [Int] = []
-        var looked = 0
+        var visited = 0
         var index = cursor
-        while looked < chunks.count, candidates.count < tuning.rarestAmong {
+        while visited < chunks.count, candidates.count < tuning.candidatesMax {
             if index >= chunks.count { index = 0 }
-            if chunks[index] == .missing, has(index), !isElsewhere(index) {
+            if chunks[index] == .missing, has(index), !hasNearerSource(index) {
                 candidates.append(index)
             }
             index += 1
-            looked += 1
+            visited += 1
         }
         guard let rarest = candidates.map(holders).min(),
             let first = candidates.first(where: { holders($0) == rarest })
         else { return nil }
         if let (run, base) = bases[first], run.allSatisfy({ chunks[$0] == .missing && has($0) }) {
-            for place in run { chunks[place] = .asked }
+            for chunk in run { chunks[chunk] = .requested }
             return (run, base)
         }
-        var places: [Int] = []
+        var indices: [Int] = []
         var bytes = 0
-        var place = first
+        var chunk = first
         // Request consecutive chunks, because they are adjacent on disk.
-        while place < chunks.count, chunks[place] == .missing, has(place), !isElsewhere(place),
-            places.count < tuning.requestChunks, bytes < most,
-            bases[place] == nil || place == first
+        while chunk < chunks.count, chunks[chunk] == .missing, has(chunk), !hasNearerSource(chunk),
+            indices.count < tuning.requestChunksMax, bytes < bytesMax,
+            bases[chunk] == nil || chunk == first
         {
-            places.append(place)
-            bytes += Int(layout.chunks[place].byteCount)
-            chunks[place] = .asked
-            place += 1
+            indices.append(chunk)
+            bytes += Int(layout.chunks[chunk].byteCount)
+            chunks[chunk] = .requested
+            chunk += 1
         }
-        cursor = place
-        return (places, nil)
+        cursor = chunk
+        return (indices, nil)
     }
 
-    mutating func release(_ places: [Int]) {
-        for place in places
-        where chunks.indices.contains(place) && chunks[place] == .asked { chunks[place] = .missing }
-        cursor = min(cursor, places.min() ?? cursor)
+    mutating func requeue(_ indices: [Int]) {
+        for chunk in indices
+        where chunks.indices.contains(chunk) && chunks[chunk] == .requested {
+            chunks[chunk] = .missing
+        }
+        cursor = min(cursor, indices.min() ?? cursor)
     }
 }
 

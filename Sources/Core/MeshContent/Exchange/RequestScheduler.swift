@@ -22,12 +22,13 @@ struct RequestScheduler {
     }
 
     mutating func requestManifest(
-        for fetch: inout Fetch, from peer: inout ContentExchange.Peer, now: Instant
+        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer, now: Instant
     ) -> [ContentMessage] {
-        guard !fetch.isManifestAsked,
-            peer.inventory.lacking[fetch.manifest]?.contains(PeerInventory.manifestIndex) != true
+        guard !fetch.isManifestRequested,
+            peer.inventory.unavailable[fetch.manifest]?.contains(PeerInventory.manifestIndex)
+                != true
         else { return [] }
-        fetch.isManifestAsked = true
+        fetch.isManifestRequested = true
         lastID &+= 1
         peer.window.add(.init(manifest: fetch.manifest, sentAt: now), id: lastID)
         return [.get(lastID, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
@@ -35,24 +36,24 @@ struct RequestScheduler {
 
     /// Fills the peer's window.
     mutating func requestChunks(
-        for fetch: inout Fetch, from peer: inout ContentExchange.Peer,
+        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
         others: [ContentExchange.Peer], isRateLimited: Bool, now: Instant
     ) -> [ContentMessage] {
         let manifest: Digest = fetch.manifest
         guard let layout = fetch.layout, let offer = peer.inventory.offers[manifest] else {
             return []
         }
-        let lacking: Set<Int> = peer.inventory.lacking[manifest] ?? []
+        let unavailable: Set<Int> = peer.inventory.unavailable[manifest] ?? []
         let otherOffers = others.compactMap { $0.inventory.offers[manifest] }
         let nearerOffers = others.filter {
-            !peer.isNear && $0.isNear && !$0.isSlow && $0.inventory.lacking[manifest] == nil
+            !peer.isLAN && $0.isLAN && !$0.isSlow && $0.inventory.unavailable[manifest] == nil
         }.compactMap { $0.inventory.trustedOffer(of: manifest, tuning) }
         var messages: [ContentMessage] = []
-        while peer.window.isOpen, peer.isNear || !isRateLimited || budget > 0 {
+        while peer.window.isOpen, peer.isLAN || !isRateLimited || budget > 0 {
             let next = fetch.next(
-                tuning, bytes: peer.isNear ? tuning.requestBytes : tuning.farRequestBytes,
-                has: { offer.contains($0) && !lacking.contains($0) },
-                isElsewhere: { index in nearerOffers.contains { $0.contains(index) } },
+                tuning, bytes: peer.isLAN ? tuning.lanRequestBytes : tuning.wanRequestBytes,
+                has: { offer.contains($0) && !unavailable.contains($0) },
+                hasNearerSource: { index in nearerOffers.contains { $0.contains(index) } },
                 holders: { index in otherOffers.count { $0.contains(index) } })
             guard let (chunks, base) = next, !chunks.isEmpty else { break }
             var request = RequestWindow.Request(
@@ -62,9 +63,9 @@ struct RequestScheduler {
             // Ranges can describe only ascending indices.
             if let base, let old = fetch.old, chunks == request.chunks, base == Set(base).sorted() {
                 request.base = base
-                patchBase = ContentMessage.Base(manifest: old, places: base.ranges)
+                patchBase = ContentMessage.Base(manifest: old, chunks: base.ranges)
             }
-            if !peer.isNear { budget -= request.byteCount }
+            if !peer.isLAN { budget -= request.byteCount }
             lastID &+= 1
             peer.window.add(request, id: lastID)
             messages.append(.get(lastID, manifest, .chunks(chunks.ranges, base: patchBase)))

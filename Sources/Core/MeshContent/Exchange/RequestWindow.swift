@@ -20,17 +20,17 @@ struct RequestWindow {
     private static let stepBytes: Int = 8 << 10
 
     private let tuning: ContentTuning
-    private let isNear: Bool
+    private let isLAN: Bool
     private var requests: [UInt32: Request] = [:]
     private var bytesInFlight: Int = 0
     private var limit: Int
     private var minimumLatency: Duration?
     private var lastProgress: Instant?
 
-    init(isNear: Bool, tuning: ContentTuning) {
+    init(isLAN: Bool, tuning: ContentTuning) {
         self.tuning = tuning
-        self.isNear = isNear
-        limit = isNear ? tuning.nearWindow : tuning.farWindow
+        self.isLAN = isLAN
+        limit = isLAN ? tuning.lanWindow : tuning.wanWindow
     }
 
     var isOpen: Bool { bytesInFlight < limit }
@@ -46,14 +46,14 @@ struct RequestWindow {
     /// Removes the request that a response names, and adapts the limit to its latency.
     mutating func complete(_ id: UInt32, at now: Instant) -> Request? {
         guard let request = remove(id) else { return nil }
-        guard !isNear, request.byteCount >= tuning.farRequestBytes / 2 else { return request }
+        guard !isLAN, request.byteCount >= tuning.wanRequestBytes / 2 else { return request }
         let latency: Duration = now.since(request.sentAt)
         let minimum: Duration = min(minimumLatency ?? latency, latency)
         minimumLatency = minimum
-        if latency > minimum + tuning.queueing {
-            limit = max(tuning.farWindowLeast, limit - Self.stepBytes)
+        if latency > minimum + tuning.queueDelayMax {
+            limit = max(tuning.wanWindowMin, limit - Self.stepBytes)
         } else {
-            limit = min(tuning.farWindowMost, limit + Self.stepBytes)
+            limit = min(tuning.wanWindowMax, limit + Self.stepBytes)
         }
         return request
     }
@@ -64,10 +64,10 @@ struct RequestWindow {
 
     private func hasTimedOut(_ request: Request, at now: Instant) -> Bool {
         let age: Duration = now.since(request.sentAt)
-        guard age > tuning.patience else { return false }
-        guard !isNear, let lastProgress else { return true }
+        guard age > tuning.timeout else { return false }
+        guard !isLAN, let lastProgress else { return true }
         // Repeating a request on a slow link would only transfer the response twice.
-        return now.since(lastProgress) > tuning.stallMax || age > tuning.patienceMax
+        return now.since(lastProgress) > tuning.stallMax || age > tuning.timeoutMax
     }
 
     private mutating func remove(_ id: UInt32) -> Request? {

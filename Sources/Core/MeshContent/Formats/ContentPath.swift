@@ -3,13 +3,13 @@
 /// Validates the file paths of a release. A valid path cannot escape the release's directory, and
 /// names the same file on every file system and web server.
 package enum ContentPath {
-    private static let devices: Set<String> = [
+    private static let windowsDevices: Set<String> = [
         "con", "prn", "aux", "nul", "com1", "com2", "com3", "com4", "com5", "com6", "com7", "com8",
         "com9", "lpt1", "lpt2", "lpt3", "lpt4", "lpt5", "lpt6", "lpt7", "lpt8", "lpt9",
     ]
 
     /// Returns the reason why a path is invalid, or nil if it is valid.
-    package static func fault(_ bytes: [UInt8]) -> String? {
+    package static func violation(_ bytes: [UInt8]) -> String? {
         guard (1...ContentSpecification.pathBytesMax).contains(bytes.count) else {
             return "a path has 1 to \(ContentSpecification.pathBytesMax) bytes"
         }
@@ -28,7 +28,7 @@ package enum ContentPath {
         }
         for part in text.split(separator: "/") {
             let stem = part.split(separator: ".", omittingEmptySubsequences: false).first ?? ""
-            if devices.contains(stem.lowercased()) { return "the name of a device" }
+            if windowsDevices.contains(stem.lowercased()) { return "the name of a device" }
         }
         return nil
     }

@@ -68,7 +68,7 @@ package struct Manifest: Hashable, Sendable {
     }
 
     /// Decodes a manifest and validates every path. One invalid entry rejects the whole manifest.
-    package init(decoding bytes: [UInt8]) throws(ContentRefusal) {
+    package init(decoding bytes: [UInt8]) throws(ReleaseError) {
         let files: [File]
         do throws(WireError) {
             guard bytes.count <= ContentSpecification.manifestBytesMax else {
@@ -117,7 +117,7 @@ package struct Manifest: Hashable, Sendable {
             path: path, isExecutable: flags == 1, chunks: list)
     }
 
-    private static func check(_ files: [File]) throws(ContentRefusal) {
+    private static func check(_ files: [File]) throws(ReleaseError) {
         var names: Set<String> = []
         var folders: Set<String> = []
         var last: [UInt8] = []
@@ -130,7 +130,7 @@ package struct Manifest: Hashable, Sendable {
                 throw .malformed("manifest", .invalid("chunk of two lengths"))
             }
             let bytes = Array(file.path.utf8)
-            if let fault = ContentPath.fault(bytes) { throw .badPath(file.path, fault) }
+            if let fault = ContentPath.violation(bytes) { throw .badPath(file.path, fault) }
             guard last.isEmpty || last.lexicographicallyPrecedes(bytes) else {
                 throw .malformed("manifest", .unordered("paths"))
             }

@@ -9,7 +9,7 @@ package import MeshTrust
 ///
 /// A delegation replaces those with lower epochs, and version numbers restart under it. New keys
 /// therefore outrank any version signed with a stolen key. Every release includes its delegation.
-package struct Charter: Hashable, Sendable {
+package struct PublisherDelegation: Hashable, Sendable {
     package let channel: String
     /// Starts at 1, and increases whenever the channel's keys are replaced.
     package let epoch: UInt32
@@ -22,7 +22,7 @@ package struct Charter: Hashable, Sendable {
     /// The signatures of the root keys, ordered by key index.
     package let signatures: [IndexedSignature]
     /// False if it was signed by retired root keys and is not on the root document's allowlist.
-    package let stands: Bool
+    package let isTrusted: Bool
 
     /// Signs a delegation with the root keys. The caller must validate the name and the counts.
     package init(
@@ -45,17 +45,17 @@ package struct Charter: Hashable, Sendable {
         signatures = IndexedSignature.sign(
             writer.bytes, .charter, mesh: root.meshID, keys: root.current.rootKeys, signers: signers
         )
-        stands = true
+        isTrusted = true
     }
 
     /// Decodes a delegation and verifies it against the root document.
     ///
     /// A delegation signed by retired root keys is accepted, because all servers must store the
     /// same records. Its releases are served only if `isTrusted` is true.
-    package init(from reader: inout WireReader, root: RootDocument) throws(ContentRefusal) {
+    package init(from reader: inout WireReader, root: RootDocument) throws(ReleaseError) {
         do throws(WireError) {
             body = try reader.medium("charter", limit: 1024)
-            signatures = try IndexedSignature.list(&reader)
+            signatures = try IndexedSignature.decodeList(&reader)
             var fields = WireReader(body)
             guard try fields.u8() == 1 else { throw .invalid("charter version") }
             channel = try fields.name("channel")
@@ -81,15 +81,15 @@ package struct Charter: Hashable, Sendable {
             throw .malformed("charter", error)
         }
         let (body, signatures) = (body, signatures)
-        func verify(_ version: RootDocument.Version) throws(ContentRefusal) {
+        func verify(_ version: RootDocument.Version) throws(ReleaseError) {
             try IndexedSignature.verify(
                 signatures, body, context: .charter, mesh: root.meshID, keys: version.rootKeys,
                 threshold: Int(version.threshold))
         }
-        let isListed = root.honours.contains(Honours.name(of: body, for: .charter))
-        do throws(ContentRefusal) {
+        let isListed = root.allowlist.contains(Allowlist.entry(of: body, for: .charter))
+        do throws(ReleaseError) {
             try verify(root.current)
-            stands = true
+            isTrusted = true
         } catch {
             guard
                 root.versions.contains(where: { version in
@@ -97,7 +97,7 @@ package struct Charter: Hashable, Sendable {
                         && (try? verify(version)) != nil
                 })
             else { throw error }
-            stands = isListed
+            isTrusted = isListed
         }
     }
 
@@ -124,7 +124,7 @@ package struct IndexedSignature: Hashable, Sendable {
         }
     }
 
-    static func list(_ reader: inout WireReader) throws(WireError) -> [IndexedSignature] {
+    static func decodeList(_ reader: inout WireReader) throws(WireError) -> [IndexedSignature] {
         let count = Int(try reader.u8())
         guard count <= ContentSpecification.publishersMax else {
             throw .tooLong("signatures", count, limit: ContentSpecification.publishersMax)
@@ -140,9 +140,9 @@ package struct IndexedSignature: Hashable, Sendable {
 
     static func encode(_ list: [IndexedSignature], to writer: inout WireWriter) {
         writer.u8(UInt8(list.count))
-        for one in list {
-            writer.u8(one.index)
-            writer.append(one.signature.bytes)
+        for entry in list {
+            writer.u8(entry.index)
+            writer.append(entry.signature.bytes)
         }
     }
 
@@ -151,11 +151,11 @@ package struct IndexedSignature: Hashable, Sendable {
     static func verify(
         _ list: [IndexedSignature], _ body: [UInt8], context: SigningContext, mesh: MeshID,
         keys: [Bytes32], threshold: Int
-    ) throws(ContentRefusal) {
-        for one in list {
-            guard Int(one.index) < keys.count else { throw .badSignature }
-            let key = VerifyingKey(keys[Int(one.index)])
-            guard key.isValid, key.verify(one.signature, of: body, for: context, in: mesh) else {
+    ) throws(ReleaseError) {
+        for entry in list {
+            guard Int(entry.index) < keys.count else { throw .badSignature }
+            let key = VerifyingKey(keys[Int(entry.index)])
+            guard key.isValid, key.verify(entry.signature, of: body, for: context, in: mesh) else {
                 throw .badSignature
             }
         }

@@ -196,7 +196,7 @@ package struct Release: Hashable, Sendable {
         case 0: return .all
         case 1:
             let count = Int(try reader.u8())
-            guard (1...ContentSpecification.ringNamesMax).contains(count) else {
+            guard (1...ContentSpecification.stageSitesMax).contains(count) else {
                 throw .invalid("stage")
             }
             var names: [String] = []
@@ -244,63 +244,65 @@ package struct Release: Hashable, Sendable {
 package struct SignedRelease: Hashable, Sendable {
     package static let byteCountMax = 16 << 10
 
-    package let charter: Charter
+    package let delegation: PublisherDelegation
     package let release: Release
     /// The encoded release, which the signatures cover.
     package let body: [UInt8]
     package let signatures: [IndexedSignature]
     /// A pre-signed release with the next version number and the previous release's files, so that
     /// rolling back needs no key. It is nil for a channel's first release.
-    package let wayBack: WayBack?
+    package let presignedRollback: PresignedRollback?
 
-    package struct WayBack: Hashable, Sendable {
+    package struct PresignedRollback: Hashable, Sendable {
         package let body: [UInt8]
         package let signatures: [IndexedSignature]
     }
 
     /// Signs a release, and its rollback if there is one.
     package init(
-        _ release: Release, charter: Charter, mesh: MeshID, signers: [SigningKey],
-        wayBack: Release? = nil
+        _ release: Release, delegation: PublisherDelegation, mesh: MeshID, signers: [SigningKey],
+        presignedRollback: Release? = nil
     ) {
-        self.charter = charter
+        self.delegation = delegation
         self.release = release
         body = release.encoded
         signatures = IndexedSignature.sign(
-            body, .release, mesh: mesh, keys: charter.keys, signers: signers)
-        self.wayBack = wayBack.map { back in
-            let bytes = back.encoded
-            return WayBack(
+            body, .release, mesh: mesh, keys: delegation.keys, signers: signers)
+        self.presignedRollback = presignedRollback.map { rollback in
+            let bytes = rollback.encoded
+            return PresignedRollback(
                 body: bytes,
                 signatures: IndexedSignature.sign(
-                    bytes, .release, mesh: mesh, keys: charter.keys, signers: signers))
+                    bytes, .release, mesh: mesh, keys: delegation.keys, signers: signers))
         }
     }
 
-    private init(charter: Charter, release: Release, wayBack: WayBack) {
-        self.charter = charter
+    private init(
+        delegation: PublisherDelegation, release: Release, presignedRollback: PresignedRollback
+    ) {
+        self.delegation = delegation
         self.release = release
-        body = wayBack.body
-        signatures = wayBack.signatures
-        self.wayBack = nil
+        body = presignedRollback.body
+        signatures = presignedRollback.signatures
+        self.presignedRollback = nil
     }
 
     /// Decodes a release, and verifies its delegation, its signatures and its rollback.
-    package init(decoding bytes: [UInt8], root: RootDocument) throws(ContentRefusal) {
+    package init(decoding bytes: [UInt8], root: RootDocument) throws(ReleaseError) {
         var reader = WireReader(bytes)
-        charter = try Charter(from: &reader, root: root)
+        delegation = try PublisherDelegation(from: &reader, root: root)
         do throws(WireError) {
             guard bytes.count <= Self.byteCountMax else {
                 throw .tooLong("release", bytes.count, limit: Self.byteCountMax)
             }
             body = try reader.medium("release", limit: Self.byteCountMax)
-            signatures = try IndexedSignature.list(&reader)
+            signatures = try IndexedSignature.decodeList(&reader)
             switch try reader.u8() {
-            case 0: wayBack = nil
+            case 0: presignedRollback = nil
             case 1:
-                wayBack = WayBack(
+                presignedRollback = PresignedRollback(
                     body: try reader.medium("release", limit: Self.byteCountMax),
-                    signatures: try IndexedSignature.list(&reader))
+                    signatures: try IndexedSignature.decodeList(&reader))
             default: throw .invalid("way back")
             }
             try reader.finish()
@@ -308,53 +310,58 @@ package struct SignedRelease: Hashable, Sendable {
         } catch {
             throw .malformed("release", error)
         }
-        try Self.verify(release, body, signatures: signatures, charter: charter, mesh: root.meshID)
-        if let wayBack {
-            let back = try Self.decode(wayBack.body)
+        try Self.verify(
+            release, body, signatures: signatures, delegation: delegation, mesh: root.meshID)
+        if let presignedRollback {
+            let rollback = try Self.decode(presignedRollback.body)
             guard
-                back.number
+                rollback.number
                     == ReleaseNumber(
                         epoch: release.number.epoch, version: release.number.version + 1)
             else { throw .wrongChannel }
             try Self.verify(
-                back, wayBack.body, signatures: wayBack.signatures, charter: charter,
+                rollback, presignedRollback.body, signatures: presignedRollback.signatures,
+                delegation: delegation,
                 mesh: root.meshID)
         }
     }
 
-    private static func decode(_ bytes: [UInt8]) throws(ContentRefusal) -> Release {
+    private static func decode(_ bytes: [UInt8]) throws(ReleaseError) -> Release {
         do throws(WireError) { return try Release(decoding: bytes) } catch {
             throw .malformed("release", error)
         }
     }
 
     private static func verify(
-        _ release: Release, _ body: [UInt8], signatures: [IndexedSignature], charter: Charter,
+        _ release: Release, _ body: [UInt8], signatures: [IndexedSignature],
+        delegation: PublisherDelegation,
         mesh: MeshID
-    ) throws(ContentRefusal) {
-        guard release.channel == charter.channel, release.number.epoch == charter.epoch,
+    ) throws(ReleaseError) {
+        guard release.channel == delegation.channel, release.number.epoch == delegation.epoch,
             release.number.version < .max
         else { throw .wrongChannel }
         try IndexedSignature.verify(
-            signatures, body, context: .release, mesh: mesh, keys: charter.keys,
-            threshold: Int(charter.threshold))
+            signatures, body, context: .release, mesh: mesh, keys: delegation.keys,
+            threshold: Int(delegation.threshold))
     }
 
     /// The pre-signed rollback as a release that can be published.
-    package var back: SignedRelease? {
-        guard let wayBack, let release = try? Release(decoding: wayBack.body) else { return nil }
-        return SignedRelease(charter: charter, release: release, wayBack: wayBack)
+    package var rollback: SignedRelease? {
+        guard let presignedRollback, let release = try? Release(decoding: presignedRollback.body)
+        else { return nil }
+        return SignedRelease(
+            delegation: delegation, release: release, presignedRollback: presignedRollback)
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        charter.encode(to: &writer)
+        delegation.encode(to: &writer)
         writer.medium(body)
         IndexedSignature.encode(signatures, to: &writer)
-        writer.u8(wayBack == nil ? 0 : 1)
-        if let wayBack {
-            writer.medium(wayBack.body)
-            IndexedSignature.encode(wayBack.signatures, to: &writer)
+        writer.u8(presignedRollback == nil ? 0 : 1)
+        if let presignedRollback {
+            writer.medium(presignedRollback.body)
+            IndexedSignature.encode(presignedRollback.signatures, to: &writer)
         }
         return writer.bytes
     }

@@ -3,7 +3,7 @@
 package import MeshCore
 
 /// Why a publisher delegation, a release, a manifest or a chunk was rejected and not stored.
-package enum ContentRefusal: Error, Hashable {
+package enum ReleaseError: Error, Hashable {
     /// The named kind of document could not be decoded.
     case malformed(String, WireError)
     case badSignature
@@ -15,7 +15,7 @@ package enum ContentRefusal: Error, Hashable {
     case badPath(String, String)
 }
 
-extension ContentRefusal: CustomStringConvertible {
+extension ReleaseError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .malformed(let what, let error): "the \(what) is malformed: \(error)"

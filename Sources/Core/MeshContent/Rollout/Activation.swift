@@ -14,15 +14,15 @@ package enum Activation {
     ///   - localTime: the site's clock, as `yyyy-MM-ddTHH:mm`.
     ///   - neighbours: the latest status of each other live server of the site, if it has one.
     package static func isDue(
-        _ release: Release, readyFor: Duration, patience: Duration, localTime: String,
+        _ release: Release, readyFor: Duration, timeout: Duration, localTime: String,
         neighbours: [ChannelProgress?]
     ) -> Bool {
         guard release.activateAt <= localTime else { return false }
-        if readyFor >= patience { return true }
-        return neighbours.allSatisfy { line in
-            if let active = line?.active, active >= release.number { return true }
-            guard let line, line.target >= release.number else { return readyFor >= silenceMax }
-            return line.phase == .ready || line.phase.isFailure
+        if readyFor >= timeout { return true }
+        return neighbours.allSatisfy { status in
+            if let active = status?.active, active >= release.number { return true }
+            guard let status, status.target >= release.number else { return readyFor >= silenceMax }
+            return status.phase == .ready || status.phase.isFailure
         }
     }
 }

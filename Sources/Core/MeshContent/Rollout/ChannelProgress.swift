@@ -40,39 +40,39 @@ package struct ChannelProgress: Hashable, Sendable {
     package let target: ReleaseNumber
     package let phase: Phase
     /// How much of the target has been downloaded.
-    package let bytesHere: UInt64
-    package let bytesAll: UInt64
+    package let storedBytes: UInt64
+    package let totalBytes: UInt64
     /// Why the server has failed or is waiting; otherwise empty.
     package let reason: String
 
     package init(
         channel: String, active: ReleaseNumber?, target: ReleaseNumber, phase: Phase,
-        bytesHere: UInt64, bytesAll: UInt64, reason: String = ""
+        storedBytes: UInt64, totalBytes: UInt64, reason: String = ""
     ) {
         self.channel = channel
         self.active = active
         self.target = target
         self.phase = phase
-        self.bytesHere = bytesHere
-        self.bytesAll = bytesAll
+        self.storedBytes = storedBytes
+        self.totalBytes = totalBytes
         self.reason = reason
     }
 
     /// Encodes a server's status record: a format version, then one entry for each channel.
-    package static func encode(_ lines: [ChannelProgress]) -> [UInt8] {
+    package static func encode(_ statuses: [ChannelProgress]) -> [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
-        writer.count(lines.count)
-        for line in lines {
-            writer.short(line.channel.utf8)
-            writer.u32(line.active?.epoch ?? 0)
-            writer.u64(line.active?.version ?? 0)
-            writer.u32(line.target.epoch)
-            writer.u64(line.target.version)
-            writer.u8(line.phase.rawValue)
-            writer.u64(line.bytesHere)
-            writer.u64(line.bytesAll)
-            writer.medium(Array(line.reason.utf8.prefix(200)))
+        writer.count(statuses.count)
+        for status in statuses {
+            writer.short(status.channel.utf8)
+            writer.u32(status.active?.epoch ?? 0)
+            writer.u64(status.active?.version ?? 0)
+            writer.u32(status.target.epoch)
+            writer.u64(status.target.version)
+            writer.u8(status.phase.rawValue)
+            writer.u64(status.storedBytes)
+            writer.u64(status.totalBytes)
+            writer.medium(Array(status.reason.utf8.prefix(200)))
         }
         return writer.bytes
     }
@@ -81,22 +81,22 @@ package struct ChannelProgress: Hashable, Sendable {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("status version") }
         let count = try reader.count("channels", limit: 1024)
-        var lines: [ChannelProgress] = []
+        var statuses: [ChannelProgress] = []
         for _ in 0..<count {
             let channel = try reader.name("channel")
             let active = ReleaseNumber(epoch: try reader.u32(), version: try reader.u64())
             let target = ReleaseNumber(epoch: try reader.u32(), version: try reader.u64())
             guard let phase = Phase(rawValue: try reader.u8()) else { throw .invalid("phase") }
-            let (here, all) = (try reader.u64(), try reader.u64())
+            let (stored, total) = (try reader.u64(), try reader.u64())
             let reason = String(
                 decoding: try reader.medium("reason", limit: 256), as: UTF8.self)
-            lines.append(
+            statuses.append(
                 ChannelProgress(
                     channel: channel, active: active.version == 0 ? nil : active, target: target,
-                    phase: phase, bytesHere: here, bytesAll: all, reason: reason))
+                    phase: phase, storedBytes: stored, totalBytes: total, reason: reason))
         }
         try reader.finish()
-        return lines
+        return statuses
     }
 
     /// The key of a server's status record.

@@ -63,7 +63,7 @@ struct ChannelRetention {
     private var fallback: Digest? { serving.fallback.flatMap { catalog[$0]?.release.manifest } }
 
     private func rollback(of number: ReleaseNumber) -> Digest? {
-        catalog[number]?.back?.release.manifest
+        catalog[number]?.rollback?.release.manifest
     }
 
     /// The releases that no later one has replaced for their whole audience.

@@ -136,7 +136,7 @@ package struct ChannelRollout: Sendable {
         if let target, let since = target.readySince, canActivate(target.release),
             time.mayActivate || target.release.activateAt.isEmpty,
             Activation.isDue(
-                target.release, readyFor: now.since(since), patience: settings.peerTimeout,
+                target.release, readyFor: now.since(since), timeout: settings.peerTimeout,
                 localTime: time.local, neighbours: peers)
         {
             return effects + serving.activate(target.release)
@@ -251,7 +251,7 @@ package struct ChannelRollout: Sendable {
 
     /// A shard of the centre downloads a staged release before its own stage opens, to pass it on.
     private func neededBySites(above floor: ReleaseNumber) -> Release? {
-        guard server.isPartition else { return nil }
+        guard server.isShard else { return nil }
         return catalog.releases.reversed().prefix { $0.number > floor }.first {
             !stored.contains($0.manifest) && !catalog.isOpen($0, to: server)
                 && !catalog.isHalted($0)
@@ -309,30 +309,32 @@ package struct ChannelRollout: Sendable {
         if let active, let probe = serving.probe {
             let reason =
                 "the probe for release \(active) could not be started; check the server's process and memory limits"
-            return line(active, .ready, reason: probe.isPostponed ? reason : "")
+            return status(active, .ready, reason: probe.isPostponed ? reason : "")
         }
         if let refused = serving.refused, refused == floor {
             let reason =
                 "the probe failed after release \(refused) was activated; publish a corrected release"
-            guard let target, target.isDue else { return line(refused, .refused, reason: reason) }
-            if serving.servesRefused { return line(target.release.number, .failed, reason: reason) }
+            guard let target, target.isDue else { return status(refused, .refused, reason: reason) }
+            if serving.servesRefused {
+                return status(target.release.number, .failed, reason: reason)
+            }
         }
         if let active, let fault {
-            return line(active, .failed, reason: fault)
+            return status(active, .failed, reason: fault)
         }
         if let failure {
             let number = target?.release.number ?? active ?? latest.number
-            return line(number, .failed, reason: failure.reason)
+            return status(number, .failed, reason: failure.reason)
         }
         if let release = target?.release {
             guard let download, download.manifest == release.manifest else {
-                return line(release.number, .ready)
+                return status(release.number, .ready)
             }
-            return line(
+            return status(
                 release.number, .fetching, bytes: download.bytes, reason: download.stall ?? "")
         }
-        if let active, latest.number <= floor { return line(active, .active) }
-        return line(latest.number, .held)
+        if let active, latest.number <= floor { return status(active, .active) }
+        return status(latest.number, .held)
     }
 
     /// What is wrong with the files that are served.
@@ -347,7 +349,7 @@ package struct ChannelRollout: Sendable {
             "damaged: \(files) missing or modified; \(failure?.reason ?? damage.stall ?? "repairing")"
     }
 
-    private func line(
+    private func status(
         _ number: ReleaseNumber, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0,
         reason: String = ""
     ) -> ChannelProgress {
@@ -356,6 +358,6 @@ package struct ChannelRollout: Sendable {
         let isStored = release.map { stored.contains($0.manifest) } ?? false
         return ChannelProgress(
             channel: name, active: active, target: number, phase: phase,
-            bytesHere: isStored ? total : bytes, bytesAll: total, reason: reason)
+            storedBytes: isStored ? total : bytes, totalBytes: total, reason: reason)
     }
 }

@@ -63,8 +63,8 @@ package struct ContentRollout: Sendable {
         }
         // The result of an activation follows at once, so the state in between is not reported.
         guard !channels.values.contains(where: { $0.isSwitching }) else { return effects }
-        let lines: [ChannelProgress] = names.compactMap { channels[$0]?.progress }
-        if reporter.shouldReport(lines, at: time.monotonic) { effects.append(.report(lines)) }
+        let progress: [ChannelProgress] = names.compactMap { channels[$0]?.progress }
+        if reporter.shouldReport(progress, at: time.monotonic) { effects.append(.report(progress)) }
         return effects
     }
 
@@ -114,7 +114,7 @@ package struct ContentRollout: Sendable {
             }
         case .retired(let name, let number): self[name].catalog.retire(number)
         case .decision(let decision): self[decision.channel].catalog.decisions.insert(decision)
-        case .status(let node, let lines): statuses[node] = lines
+        case .status(let node, let progress): statuses[node] = progress
         case .reset:
             statuses = [:]
             for name in Array(channels.keys) { self[name].catalog.decisions = [] }
@@ -148,14 +148,14 @@ private struct StatusReporter: Sendable {
 
     init() {}
 
-    mutating func shouldReport(_ lines: [ChannelProgress], at now: Instant) -> Bool {
-        guard hasFailed || lines != reported else { return false }
-        let isSameState = lines.elementsEqual(reported) { new, old in
+    mutating func shouldReport(_ progress: [ChannelProgress], at now: Instant) -> Bool {
+        guard hasFailed || progress != reported else { return false }
+        let isSameState = progress.elementsEqual(reported) { new, old in
             (new.channel, new.target, new.phase, new.reason)
                 == (old.channel, old.target, old.phase, old.reason) && new.active == old.active
         }
         if isSameState || hasFailed, let notBefore, now < notBefore { return false }
-        (reported, hasFailed) = (lines, false)
+        (reported, hasFailed) = (progress, false)
         notBefore = now.advanced(by: Self.interval)
         return true
     }

@@ -14,10 +14,10 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
     /// Finds the obstacle to a download that has stopped advancing.
     package init(_ manifest: Digest, in exchange: ContentExchange) {
         let sources = exchange.peers.values.filter { $0.inventory.offers[manifest] != nil }
-        let unavailable = exchange.unfound(manifest)
+        let unavailable = exchange.unavailableChunks(manifest)
         if exchange.peers.isEmpty {
             self = .noLink
-        } else if !exchange.isFarOpen {
+        } else if !exchange.isWANOpen {
             self = .outsideHours
         } else if let first = unavailable.first {
             self = .chunksUnavailable(count: unavailable.count, first: first)

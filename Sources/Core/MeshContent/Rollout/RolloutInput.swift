@@ -97,12 +97,12 @@ package struct RolloutMember: Sendable {
     /// Whether it may open stages. Such a server also receives the releases of every audience.
     package let isCoordinator: Bool
     /// Whether it belongs to a shard of the centre, and so supplies sites of earlier stages.
-    let isPartition: Bool
+    let isShard: Bool
 
     package init(
-        node: NodeID, site: String, groups: [String], isCoordinator: Bool, isPartition: Bool = false
+        node: NodeID, site: String, groups: [String], isCoordinator: Bool, isShard: Bool = false
     ) {
-        self.isPartition = isPartition
+        self.isShard = isShard
         self.node = node
         self.site = site
         self.groups = groups

@@ -31,19 +31,20 @@ struct StageCoordinator: Sendable {
             let (channel, number) = (release.channel, release.number)
             let previous: [RolloutMember] = fleet.filter { $0.stage(in: release) == stage - 1 }
             for range in owned ?? [.all] {
-                let lines: [ChannelProgress?] = previous.filter { range.contains(site: $0.site) }
+                let reports: [ChannelProgress?] = previous.filter { range.contains(site: $0.site) }
                     .map { member in statuses[member.node]?.first { $0.channel == channel } }
-                let vote = owned.map { _ in StageDecision.Vote(range: range, isEmpty: lines.isEmpty)
+                let vote = owned.map { _ in
+                    StageDecision.Vote(range: range, isEmpty: reports.isEmpty)
                 }
                 let consent = StageDecision(
                     channel: channel, release: number, stage: stage, vote: vote)
                 // Only a failed probe halts the rollout. Other failures, such as a full disk, say
                 // nothing about the release and merely delay the stage.
-                if lines.contains(where: { $0?.phase == .refused && $0?.target == number }) {
+                if reports.contains(where: { $0?.phase == .refused && $0?.target == number }) {
                     decisions.append(StageDecision(channel: channel, release: number, stage: nil))
-                } else if lines.isEmpty {
+                } else if reports.isEmpty {
                     if vote != nil { decisions.append(consent) }
-                } else if lines.allSatisfy({ Self.hasVerified(number, $0) }) {
+                } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {
                     let since = healthySince[consent] ?? now
                     healthy[consent] = since
                     if now.since(since) >= .seconds(release.holdSeconds) {
@@ -52,7 +53,7 @@ struct StageCoordinator: Sendable {
                 }
             }
             let opening = StageDecision(channel: channel, release: number, stage: stage)
-            if Self.isCarried(opening, by: recorded) { decisions.append(opening) }
+            if Self.isApproved(opening, by: recorded) { decisions.append(opening) }
         }
         healthySince = healthy
         writtenAt = writtenAt.filter { now.since($0.value) < Self.retryDelay }
@@ -62,7 +63,7 @@ struct StageCoordinator: Sendable {
     }
 
     /// Whether the votes cover every site, and some server has tried the release.
-    private static func isCarried(_ opening: StageDecision, by all: Set<StageDecision>) -> Bool {
+    private static func isApproved(_ opening: StageDecision, by all: Set<StageDecision>) -> Bool {
         let votes: [StageDecision.Vote] = all.filter {
             ($0.channel, $0.release, $0.stage) == (opening.channel, opening.release, opening.stage)
         }.compactMap(\.vote)
@@ -71,8 +72,8 @@ struct StageCoordinator: Sendable {
 
     /// Whether a server serves a release and its probe has passed. A server reports a later target
     /// only after the probe, so one that is preparing a scheduled release counts.
-    private static func hasVerified(_ release: ReleaseNumber, _ line: ChannelProgress?) -> Bool {
-        guard let line, line.active == release, !line.phase.isFailure else { return false }
-        return line.phase == .active || line.target > release
+    private static func hasVerified(_ release: ReleaseNumber, _ status: ChannelProgress?) -> Bool {
+        guard let status, status.active == release, !status.phase.isFailure else { return false }
+        return status.phase == .active || status.target > release
     }
 }

@@ -72,7 +72,7 @@ package struct DNSRecord: Hashable, Sendable {
     package let name: DNSName
     package let data: DNSData
     /// The time to live, in seconds.
-    package var seconds: UInt32
+    package var ttl: UInt32
 
     func answers(_ question: DNSQuery.Question) -> Bool {
         question.name == name && (question.type == .any || question.type == data.type)
@@ -95,10 +95,10 @@ package struct DNSQuery: Sendable {
     let id: UInt16
     let questions: [Question]
     /// The PTR records that the querier has cached, with their remaining time to live.
-    let known: [(name: DNSName, target: DNSName, seconds: UInt32)]
+    let knownAnswers: [(name: DNSName, target: DNSName, seconds: UInt32)]
 
     /// A cheap check of the QR bit, because most received messages are other hosts' responses.
-    package static func isQuestion(_ bytes: [UInt8]) -> Bool {
+    package static func isQuery(_ bytes: [UInt8]) -> Bool {
         bytes.count > 12 && bytes[2] & 0x80 == 0
     }
 
@@ -118,29 +118,29 @@ package struct DNSQuery: Sendable {
                     name: name, type: DNSType(rawValue: type),
                     bytes: name.encoded + type.bytes + [0, 1]))
         }
-        var known: [(DNSName, DNSName, UInt32)] = []
+        var knownAnswers: [(DNSName, DNSName, UInt32)] = []
         for _ in 0..<min(Int(answerCount), Self.countMax) {
             guard let name = reader.name(), let type = reader.u16(), reader.skip(2),
                 let high = reader.u16(), let low = reader.u16(), let length = reader.u16()
             else { break }
             let end = reader.offset + Int(length)
             if type == DNSType.pointer.rawValue, let target = reader.name() {
-                known.append((name, target, UInt32(high) << 16 | UInt32(low)))
+                knownAnswers.append((name, target, UInt32(high) << 16 | UInt32(low)))
             }
             guard reader.move(to: end) else { break }
         }
-        (self.id, self.questions, self.known) = (id, questions, known)
+        (self.id, self.questions, self.knownAnswers) = (id, questions, knownAnswers)
     }
 }
 
 /// Encodes responses and unsolicited announcements.
-package enum DNSAnswer {
+package enum DNSResponse {
     /// The size limit of a unicast response.
     package static let byteCountMax = 512
 
     /// Encodes a multicast response.
-    package static func encode(_ answers: [DNSRecord], more: [DNSRecord] = []) -> [UInt8] {
-        encode(id: 0, questions: [], answers, more)
+    package static func encode(_ answers: [DNSRecord], additional: [DNSRecord] = []) -> [UInt8] {
+        encode(id: 0, questions: [], answers, additional)
     }
 
     /// Encodes a legacy unicast response (RFC 6762, §6.7).
@@ -148,31 +148,34 @@ package enum DNSAnswer {
     /// Records beyond 512 bytes are omitted: additional records first, and then answers, which sets
     /// the truncation bit (RFC 2181, §9).
     package static func encode(
-        to query: DNSQuery, _ answers: [DNSRecord], more: [DNSRecord]
+        to query: DNSQuery, _ answers: [DNSRecord], additional: [DNSRecord]
     ) -> [UInt8] {
-        func short(_ records: [DNSRecord]) -> [DNSRecord] {
-            records.map { DNSRecord(name: $0.name, data: $0.data, seconds: min($0.seconds, 10)) }
+        func cappingTTL(_ records: [DNSRecord]) -> [DNSRecord] {
+            records.map { DNSRecord(name: $0.name, data: $0.data, ttl: min($0.ttl, 10)) }
         }
-        var (kept, more) = (short(answers), short(more))
+        var (included, additional) = (cappingTTL(answers), cappingTTL(additional))
         while true {
-            var bytes = encode(id: query.id, questions: query.questions.map(\.bytes), kept, more)
-            if kept.count < answers.count { bytes[2] |= 0x02 }
-            if bytes.count <= byteCountMax || kept.isEmpty { return bytes }
-            if more.popLast() == nil { kept.removeLast() }
+            var bytes = encode(
+                id: query.id, questions: query.questions.map(\.bytes), included, additional)
+            if included.count < answers.count { bytes[2] |= 0x02 }
+            if bytes.count <= byteCountMax || included.isEmpty { return bytes }
+            if additional.popLast() == nil { included.removeLast() }
         }
     }
 
     private static func encode(
-        id: UInt16, questions: [[UInt8]], _ answers: [DNSRecord], _ more: [DNSRecord]
+        id: UInt16, questions: [[UInt8]], _ answers: [DNSRecord], _ additional: [DNSRecord]
     ) -> [UInt8] {
-        let counts = [questions.count, answers.count, 0, more.count].map { UInt16(clamping: $0) }
+        let counts = [questions.count, answers.count, 0, additional.count].map {
+            UInt16(clamping: $0)
+        }
         var bytes = id.bytes + UInt16(0x8400).bytes + counts.flatMap(\.bytes)
         bytes += questions.joined()
-        for record in answers + more {
+        for record in answers + additional {
             let data = record.data.encoded
             bytes += record.name.encoded + record.data.type.rawValue.bytes + [0, 1]
-            bytes += UInt16(record.seconds >> 16).bytes
-            bytes += UInt16(truncatingIfNeeded: record.seconds).bytes
+            bytes += UInt16(record.ttl >> 16).bytes
+            bytes += UInt16(truncatingIfNeeded: record.ttl).bytes
             bytes += UInt16(clamping: data.count).bytes + data
         }
         return bytes
@@ -208,38 +211,38 @@ private struct DNSReader {
 
     mutating func skip(_ count: Int) -> Bool { move(to: offset + count) }
 
-    mutating func move(to place: Int) -> Bool {
-        guard (offset...bytes.count).contains(place) else { return false }
-        offset = place
+    mutating func move(to position: Int) -> Bool {
+        guard (offset...bytes.count).contains(position) else { return false }
+        offset = position
         return true
     }
 
     /// Reads a name, following compression pointers (RFC 1035, §4.1.4).
     mutating func name() -> DNSName? {
         var labels: [String] = []
-        var (place, after, length, jumps) = (offset, nil as Int?, 0, 0)
-        while place < bytes.count {
-            let count = Int(bytes[place])
+        var (position, resumeOffset, length, jumps) = (offset, nil as Int?, 0, 0)
+        while position < bytes.count {
+            let count = Int(bytes[position])
             if count == 0 {
-                offset = after ?? place + 1
+                offset = resumeOffset ?? position + 1
                 return DNSName(read: labels)
             }
             if count & 0xc0 == 0xc0 {
-                guard place + 1 < bytes.count else { return nil }
-                let target = (count & 0x3f) << 8 | Int(bytes[place + 1])
-                after = after ?? place + 2
+                guard position + 1 < bytes.count else { return nil }
+                let target = (count & 0x3f) << 8 | Int(bytes[position + 1])
+                resumeOffset = resumeOffset ?? position + 2
                 // Pointers must point backwards and are limited in number, so the loop terminates.
                 jumps += 1
-                guard target < place, jumps <= Self.jumpsMax else { return nil }
-                place = target
+                guard target < position, jumps <= Self.jumpsMax else { return nil }
+                position = target
                 continue
             }
             length += count + 1
-            guard count < 64, length < 255, place + 1 + count <= bytes.count else { return nil }
-            let text = bytes[(place + 1)..<(place + 1 + count)]
+            guard count < 64, length < 255, position + 1 + count <= bytes.count else { return nil }
+            let text = bytes[(position + 1)..<(position + 1 + count)]
             guard let label = String(validating: text, as: UTF8.self) else { return nil }
             labels.append(label)
-            place += 1 + count
+            position += 1 + count
         }
         return nil
     }

@@ -35,14 +35,14 @@ package struct ServiceResponder: Sendable {
 
     package enum Effect: Hashable, Sendable {
         /// Multicast after a delay, which avoids collisions with other responders.
-        case tell([UInt8], after: Duration)
+        case multicast([UInt8], after: Duration)
         /// Send to the querier immediately.
         case reply([UInt8])
     }
 
     private var service: OfferedService?
     /// When each record was last multicast in a response.
-    private var told: [DNSRecord: Instant] = [:]
+    private var lastMulticast: [DNSRecord: Instant] = [:]
 
     package init() {}
 
@@ -50,21 +50,23 @@ package struct ServiceResponder: Sendable {
     package mutating func offer(_ next: OfferedService?, at now: Instant) -> [Effect] {
         guard next != service else { return [] }
         var effects: [Effect] = []
-        if let old = service { effects.append(farewell(old)) }
+        if let old = service { effects.append(goodbye(old)) }
         service = next
         guard let next else { return effects }
-        told = [:]
-        let message = DNSAnswer.encode(records(next))
+        lastMulticast = [:]
+        let message = DNSResponse.encode(records(next))
         // Announce twice, a second apart, because datagrams can be lost (§8.3).
-        return effects + [.tell(message, after: .zero), .tell(message, after: .seconds(1))]
+        return effects + [
+            .multicast(message, after: .zero), .multicast(message, after: .seconds(1)),
+        ]
     }
 
-    private func farewell(_ old: OfferedService) -> Effect {
+    private func goodbye(_ old: OfferedService) -> Effect {
         // The record that lists the service type stays, because other servers may offer it too.
-        let gone = records(old).filter { $0.name != Self.types }.map {
-            DNSRecord(name: $0.name, data: $0.data, seconds: 0)
+        let expired = records(old).filter { $0.name != Self.types }.map {
+            DNSRecord(name: $0.name, data: $0.data, ttl: 0)
         }
-        return .tell(DNSAnswer.encode(gone), after: .zero)
+        return .multicast(DNSResponse.encode(expired), after: .zero)
     }
 
     /// Handles a datagram from the segment.
@@ -81,24 +83,28 @@ package struct ServiceResponder: Sendable {
         guard !answers.isEmpty else { return [] }
         // A client that finds the service will need its host and addresses next.
         let isService = answers.contains { if case .address = $0.data { false } else { true } }
-        let more = isService ? all.filter { !answers.contains($0) && $0.name != Self.types } : []
+        let additional =
+            isService ? all.filter { !answers.contains($0) && $0.name != Self.types } : []
         guard port == Self.port else {
             guard query.questions.count == 1 else { return [] }
-            return [.reply(DNSAnswer.encode(to: query, answers, more: more))]
+            return [.reply(DNSResponse.encode(to: query, answers, additional: additional))]
         }
         // Records that were multicast within the last second are not repeated (§6).
-        guard answers.contains(where: { told[$0].map { now.since($0) >= .seconds(1) } ?? true })
+        guard
+            answers.contains(where: {
+                lastMulticast[$0].map { now.since($0) >= .seconds(1) } ?? true
+            })
         else { return [] }
-        for record in answers { told[record] = now }
+        for record in answers { lastMulticast[record] = now }
         let delay = Duration.milliseconds(20 + Int(service.node.array[0]) % 100)
-        return [.tell(DNSAnswer.encode(answers, more: more), after: delay)]
+        return [.multicast(DNSResponse.encode(answers, additional: additional), after: delay)]
     }
 
     /// Known-answer suppression: the querier has the record with at least half its TTL left (§7.1).
     private func isKnown(_ record: DNSRecord, to query: DNSQuery) -> Bool {
         guard case .pointer(let target) = record.data else { return false }
-        return query.known.contains {
-            $0.name == record.name && $0.target == target && $0.seconds >= record.seconds / 2
+        return query.knownAnswers.contains {
+            $0.name == record.name && $0.target == target && $0.seconds >= record.ttl / 2
         }
     }
 
@@ -106,14 +112,14 @@ package struct ServiceResponder: Sendable {
     package static func host(of node: NodeID) -> String { host(ofID: node.description) }
 
     /// The same, for a node ID in hexadecimal.
-    package static func host(ofID id: String) -> String { "holdfast-\(mark(ofID: id)).local" }
+    package static func host(ofID id: String) -> String { "holdfast-\(idPrefix(ofID: id)).local" }
 
-    private static func mark(ofID id: String) -> Substring { id.prefix(8) }
+    private static func idPrefix(ofID id: String) -> Substring { id.prefix(8) }
 
     private func records(_ service: OfferedService) -> [DNSRecord] {
-        let mark = Self.mark(ofID: service.node.description)
+        let idPrefix = Self.idPrefix(ofID: service.node.description)
         // Server names are unique only within a mesh, and two meshes may share a segment.
-        let label = "\(service.server.prefix(62 - mark.count)) \(mark)"
+        let label = "\(service.server.prefix(62 - idPrefix.count)) \(idPrefix)"
         let instance = DNSName([label] + Self.type.labels)
         let host = DNSName(dotted: Self.host(of: service.node))
         let texts =
@@ -121,15 +127,15 @@ package struct ServiceResponder: Sendable {
             + (service.isEncrypted ? ["tls=1"] : [])
         return [
             DNSRecord(
-                name: Self.types, data: .pointer(Self.type), seconds: Self.serviceSeconds),
-            DNSRecord(name: Self.type, data: .pointer(instance), seconds: Self.serviceSeconds),
+                name: Self.types, data: .pointer(Self.type), ttl: Self.serviceSeconds),
+            DNSRecord(name: Self.type, data: .pointer(instance), ttl: Self.serviceSeconds),
             DNSRecord(
                 name: instance, data: .service(host: host, port: service.port),
-                seconds: Self.hostSeconds),
-            DNSRecord(name: instance, data: .texts(texts), seconds: Self.serviceSeconds),
+                ttl: Self.hostSeconds),
+            DNSRecord(name: instance, data: .texts(texts), ttl: Self.serviceSeconds),
         ]
             + service.addresses.prefix(8).map {
-                DNSRecord(name: host, data: .address($0), seconds: Self.hostSeconds)
+                DNSRecord(name: host, data: .address($0), ttl: Self.hostSeconds)
             }
     }
 }

@@ -8,39 +8,39 @@ package import MeshCore
 /// fails, the others claim the address in order of node ID, each after a longer delay. During a
 /// network partition each side has a holder. Afterwards the record converges on one of them, and
 /// the other releases the address.
-package struct AddressDuty: Sendable {
+package struct SharedAddressElection: Sendable {
     /// The additional delay for each position in the takeover order.
-    package static let patience = Duration.milliseconds(300)
+    package static let takeoverDelay = Duration.milliseconds(300)
 
     /// A server that is not ready moves back by this many positions.
-    private static let turnsOfOthers = 10
+    private static let unreadyPenalty = 10
 
     package struct View: Sendable {
         /// The server that last claimed the address; nil if none ever has.
         package let holder: NodeID?
         /// The participating servers that are reachable, including this one.
-        package let present: Set<NodeID>
+        package let reachable: Set<NodeID>
         /// Whether this server is ready to serve clients.
         package let isReady: Bool
         /// Whether this server cannot take the address now, or has just started and may have stale
         /// information.
-        package let isBarred: Bool
+        package let isIneligible: Bool
 
         package init(
-            holder: NodeID?, present: Set<NodeID>, isReady: Bool, isBarred: Bool = false
+            holder: NodeID?, reachable: Set<NodeID>, isReady: Bool, isIneligible: Bool = false
         ) {
-            (self.holder, self.present) = (holder, present)
-            (self.isReady, self.isBarred) = (isReady, isBarred)
+            (self.holder, self.reachable) = (holder, reachable)
+            (self.isReady, self.isIneligible) = (isReady, isIneligible)
         }
     }
 
-    package enum Step: Sendable {
+    package enum Action: Sendable {
         /// Keep the address.
         case hold
         /// Record this server as the holder, and take the address.
         case claim
         /// Release the address if this server has it.
-        case leave
+        case release
     }
 
     private let own: NodeID
@@ -48,18 +48,18 @@ package struct AddressDuty: Sendable {
 
     package init(of own: NodeID) { self.own = own }
 
-    package mutating func decide(_ view: View, at now: Instant) -> Step {
-        if view.isBarred { return .leave }
-        if let holder = view.holder, holder == own || view.present.contains(holder) {
+    package mutating func decide(_ view: View, at now: Instant) -> Action {
+        if view.isIneligible { return .release }
+        if let holder = view.holder, holder == own || view.reachable.contains(holder) {
             missing = nil
-            return holder == own ? .hold : .leave
+            return holder == own ? .hold : .release
         }
         if missing?.holder != view.holder || missing == nil { missing = (view.holder, now) }
-        guard let since = missing?.since else { return .leave }
-        let place = view.present.sorted().firstIndex(of: own) ?? 0
+        guard let since = missing?.since else { return .release }
+        let position = view.reachable.sorted().firstIndex(of: own) ?? 0
         // A holder that is not ready is better than none. Even the first candidate waits, because
         // the link to the holder may be down only briefly.
-        let turn = 1 + (view.isReady ? place : place + Self.turnsOfOthers)
-        return now.since(since) >= Self.patience * turn ? .claim : .leave
+        let steps = 1 + (view.isReady ? position : position + Self.unreadyPenalty)
+        return now.since(since) >= Self.takeoverDelay * steps ? .claim : .release
     }
 }

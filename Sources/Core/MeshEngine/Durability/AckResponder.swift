@@ -10,65 +10,67 @@ internal import MeshTrust
 /// neighbours' requests to the centre, and the centre's acknowledgements back.
 ///
 /// A server that drains acknowledges nothing, because its handover does not cover later records.
-struct ReplicaWitness {
+struct AckResponder {
     private static let runsMax: Int = 1024
 
     private let identity: Membership.Identity
     /// The latest gapless run of each log, which answers most requests without the store.
-    private var runs: BoundedCache<LogName, HeldRun> = BoundedCache(capacity: runsMax)
-    private var requests: HoldingQuestions<LinkID> = HoldingQuestions()
-    private var relayed: HoldingQuestions<LinkID> = HoldingQuestions()
+    private var runs: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: runsMax)
+    private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
+    private var relayed: PendingAckRequests<LinkID> = PendingAckRequests()
     /// The logs that the store is looking up.
-    private var measuring: Set<LogName> = []
+    private var pendingLookups: Set<LogName> = []
     /// Several peers ask for the same acknowledgement, which is signed only once.
-    private var lastSigned: Holding?
+    private var lastSigned: ReplicaAck?
 
     init(identity: Membership.Identity) { self.identity = identity }
 
     mutating func linkDown(_ id: LinkID) {
-        requests.forget(id)
-        relayed.forget(id)
+        requests.removeAll(id)
+        relayed.removeAll(id)
     }
 
     mutating func receive(
         request bytes: [UInt8], on link: Link, isRevoked: Bool, isDraining: Bool, links: LinkTable,
         membership: Membership, _ out: inout Output
     ) throws(PeerFault) {
-        let want: WantMessage
-        do { want = try WantMessage(decoding: bytes) } catch { throw .malformed(error) }
-        let log: LogName = want.log
+        let request: AckRequest
+        do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
+        let log: LogName = request.log
         // A server asks about its own writes, and a gateway also about its neighbours'.
         guard !isRevoked,
             link.node == log.author.node || membership.member(log.author.node)?.site == link.site,
             links.own.allows(.read, log.scope), link.peer.replicates(log.scope)
         else { return out.count(.wantRefused) }
-        guard want.whose == .receiver || links.own.ticket.isCentral else {
-            return relay(want, from: link.id, links: links, &out)
+        guard request.target == .receiver || links.own.ticket.isCentral else {
+            return relay(request, from: link.id, links: links, &out)
         }
-        let isRepeat: Bool = requests.contains(log, through: want.through, by: link.id)
-        guard requests.ask(log, through: want.through, by: link.id) else {
+        let isRepeat: Bool = requests.contains(log, through: request.through, by: link.id)
+        guard requests.add(log, through: request.through, by: link.id) else {
             return out.count(.wantOverLimit)
         }
         if let run = runs[log] {
-            if run.holds(want.through) {
+            if run.contains(request.through) {
                 if !isDraining { acknowledge(run, of: log, &out) }
                 return
             }
             // The commit is still on its way to the disk, and `stored` will answer. A repeat goes
             // to the store, because a transaction that timed out may have committed after all.
-            if run.through < want.through, !isRepeat { return }
+            if run.through < request.through, !isRepeat { return }
         }
-        findCommit(want.through, of: log, for: link.id, &out)
+        findCommit(request.through, of: log, for: link.id, &out)
     }
 
     private mutating func findCommit(
         _ sequence: UInt64, of log: LogName, for id: LinkID, _ out: inout Output
     ) {
-        if measuring.insert(log).inserted { out.request(.findCommit(id, log, sequence)) }
+        if pendingLookups.insert(log).inserted { out.request(.findCommit(id, log, sequence)) }
     }
 
-    mutating func measured(_ log: LogName, end: HeldRun?, isDraining: Bool, _ out: inout Output) {
-        measuring.remove(log)
+    mutating func commitFound(
+        _ log: LogName, end: StoredRange?, isDraining: Bool, _ out: inout Output
+    ) {
+        pendingLookups.remove(log)
         if let end, !isDraining { acknowledge(end, of: log, &out) }
     }
 
@@ -80,9 +82,11 @@ struct ReplicaWitness {
         _ message: CommitsMessage, outcome: IngestOutcome, isFromAuthor: Bool, isDraining: Bool,
         _ out: inout Output
     ) {
-        guard message.isRun, outcome.hasAdvanced, outcome.frontier > outcome.before else { return }
+        guard message.isRun, outcome.hasAdvanced, outcome.frontier > outcome.previousFrontier else {
+            return
+        }
         let log: LogName = message.log
-        var next: UInt64 = outcome.before + 1
+        var next: UInt64 = outcome.previousFrontier + 1
         let isComplete: Bool = message.commits.allSatisfy { commit in
             let header = commit.header
             if header.last < next { return true }
@@ -92,50 +96,52 @@ struct ReplicaWitness {
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
             // The commit for which a request has waited may be complete although others are not.
             if runs[log].take() != nil, let open = requests.first(for: log) {
-                findCommit(open.through, of: log, for: open.asker, &out)
+                findCommit(open.through, of: log, for: open.requester, &out)
             }
             return
         }
-        let start: UInt64? = runs[log].flatMap { $0.through == outcome.before ? $0.after : nil }
-        let run = HeldRun(after: start ?? outcome.before, through: outcome.frontier, commit: commit)
+        let start: UInt64? = runs[log].flatMap {
+            $0.through == outcome.previousFrontier ? $0.after : nil
+        }
+        let run = StoredRange(
+            after: start ?? outcome.previousFrontier, through: outcome.frontier, commit: commit)
         runs[log] = run
         if !isDraining { acknowledge(run, of: log, &out) }
     }
 
     /// Answers the open requests that a durable run satisfies.
-    mutating func acknowledge(_ run: HeldRun, of log: LogName, _ out: inout Output) {
+    mutating func acknowledge(_ run: StoredRange, of log: LogName, _ out: inout Output) {
         guard !requests.isEmpty else { return }
         let requesters: [LinkID] = requests.take(log, through: run.through)
         guard !requesters.isEmpty else { return }
-        let cached: Holding? = lastSigned.flatMap { $0.log == log && $0.run == run ? $0 : nil }
-        let holding = cached ?? Holding(of: log, run, key: identity.key, mesh: identity.mesh)
-        lastSigned = holding
-        for id in requesters { out.send(.holding(holding.encoded), to: id) }
+        let cached: ReplicaAck? = lastSigned.flatMap { $0.log == log && $0.range == run ? $0 : nil }
+        let ack = cached ?? ReplicaAck(of: log, run, key: identity.key, mesh: identity.mesh)
+        lastSigned = ack
+        for id in requesters { out.send(.ack(ack.encoded), to: id) }
     }
 
     private mutating func relay(
-        _ want: WantMessage, from id: LinkID, links: LinkTable, _ out: inout Output
+        _ request: AckRequest, from id: LinkID, links: LinkTable, _ out: inout Output
     ) {
         let centres: [Link] = links.sorted {
-            $0.isCentral && $0.id != id && $0.peer.replicates(want.log.scope)
+            $0.isCentral && $0.id != id && $0.peer.replicates(request.log.scope)
         }
         guard !centres.isEmpty else { return out.count(.wantRefused) }
-        guard relayed.ask(want.log, through: want.through, by: id) else {
+        guard relayed.add(request.log, through: request.through, by: id) else {
             return out.count(.wantOverLimit)
         }
-        let forwarded = WantMessage(want.log, through: want.through, .receiver)
-        for centre in centres { out.send(.want(forwarded.encoded), to: centre.id) }
+        let forwarded = AckRequest(request.log, through: request.through, .receiver)
+        for centre in centres { out.send(.ackRequest(forwarded.encoded), to: centre.id) }
     }
 
     /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.
-    mutating func relay(_ holding: Holding, from link: Link, _ out: inout Output) throws(PeerFault)
-    {
-        guard link.node == holding.holder, link.isCentral, !relayed.isEmpty else {
+    mutating func relay(_ ack: ReplicaAck, from link: Link, _ out: inout Output) throws(PeerFault) {
+        guard link.node == ack.holder, link.isCentral, !relayed.isEmpty else {
             return out.count(.holdingUnasked)
         }
-        try holding.verify(in: identity.mesh, &out)
-        let requesters: [LinkID] = relayed.take(holding.log, through: holding.run.through)
+        try ack.verify(in: identity.mesh, &out)
+        let requesters: [LinkID] = relayed.take(ack.log, through: ack.range.through)
         guard !requesters.isEmpty else { return out.count(.holdingUnasked) }
-        for id in requesters { out.send(.holding(holding.encoded), to: id) }
+        for id in requesters { out.send(.ack(ack.encoded), to: id) }
     }
 }

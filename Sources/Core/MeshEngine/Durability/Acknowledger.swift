@@ -14,19 +14,19 @@ struct Acknowledger {
     /// A later deadline needs no timer yet, because a tick of the engine comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
 
-    private var writes: Acknowledgements
+    private var writes: AckTracker
     private var hedging: RequestHedging = RequestHedging()
     /// When the next timer fires. All waiting writes share it.
     private var timer: Instant?
     /// This server's logs whose end the store is looking up.
-    private var measuring: Set<LogName> = []
+    private var pendingLookups: Set<LogName> = []
 
     init(own: Certificate, mesh: MeshID) {
-        writes = Acknowledgements(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
+        writes = AckTracker(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
     }
 
     mutating func committed(_ message: CommitsMessage) {
-        for commit in message.commits { writes.wrote(commit.header) }
+        for commit in message.commits { writes.didCommit(commit.header) }
     }
 
     /// A peer that links again may have another disk, so its acknowledgements are void.
@@ -34,19 +34,19 @@ struct Acknowledger {
 
     /// Makes a write wait. If too many are waiting, it is answered with what it has reached.
     mutating func wait(
-        for want: Acknowledgements.Want, links: LinkTable, now: Instant, _ out: inout Output
+        for write: AckTracker.PendingWrite, links: LinkTable, now: Instant, _ out: inout Output
     ) {
-        guard let effects = writes.want(want, now: now) else {
+        guard let effects = writes.track(write, now: now) else {
             out.count(.ackOverLimit)
-            let reached = writes.reached(want.log, want.through, level: want.level)
-            return out.emit(.acknowledged(want.number, reached))
+            let status = writes.status(write.log, write.through, level: write.level)
+            return out.emit(.acknowledged(write.number, status))
         }
         perform(effects, links: links, hedgingAt: now, &out)
-        if case .answer? = effects.first { return }
-        if want.until.since(now) < RequestHedging.waitMin {
+        if case .complete? = effects.first { return }
+        if write.deadline.since(now) < RequestHedging.waitMin {
             sendHedges(dueBy: now.advanced(by: RequestHedging.delay), links: links, &out)
         }
-        setTimer(for: want.until, now: now, &out)
+        setTimer(for: write.deadline, now: now, &out)
     }
 
     mutating func tick(links: LinkTable, now: Instant, _ out: inout Output) {
@@ -67,63 +67,63 @@ struct Acknowledger {
     private mutating func sendHedges(dueBy time: Instant, links: LinkTable, _ out: inout Output) {
         guard hedging.nextDue != nil else { return }
         let due: [RequestHedging.Hedge] = hedging.take(dueBy: time) { [writes] hedge in
-            writes.isWaiting(hedge.want.log, through: hedge.want.through, for: hedge.level)
+            writes.isWaiting(hedge.request.log, through: hedge.request.through, for: hedge.level)
         }
         for hedge in due {
             for id in hedge.links where links[id] != nil {
-                out.send(.want(hedge.want.encoded), to: id)
+                out.send(.ackRequest(hedge.request.encoded), to: id)
             }
         }
     }
 
-    mutating func measured(_ log: LogName, end: HeldRun?) {
-        measuring.remove(log)
-        if let end { writes.ends(log, at: end.through, with: end.commit) }
+    mutating func commitFound(_ log: LogName, end: StoredRange?) {
+        pendingLookups.remove(log)
+        if let end { writes.setLogEnd(log, at: end.through, with: end.commit) }
     }
 
     /// Takes an acknowledgement of one of this server's logs.
     mutating func receive(
-        _ holding: Holding, on link: Link, isHolderRevoked: Bool, links: LinkTable,
+        _ ack: ReplicaAck, on link: Link, isHolderRevoked: Bool, links: LinkTable,
         membership: Membership, credentials: inout CredentialExchange, _ out: inout Output
     ) throws(PeerFault) {
-        if writes.knows(holding) { return }
-        guard writes.isWaiting(holding.log), !isHolderRevoked else {
+        if writes.isRedundant(ack) { return }
+        guard writes.isWaiting(ack.log), !isHolderRevoked else {
             return out.count(.holdingUnasked)
         }
         // The link authenticates its peer. Only a relayed acknowledgement needs a signature check.
-        var standing = Acknowledgements.Standing(isNear: link.isSameSite, isCentral: link.isCentral)
-        if link.node != holding.holder {
-            guard let member = membership.member(holding.holder) else {
+        var role = AckTracker.ReplicaRole(isSameSite: link.isSameSite, isCentral: link.isCentral)
+        if link.node != ack.holder {
+            guard let member = membership.member(ack.holder) else {
                 out.count(.holdingUnknown)
-                return credentials.requestCertificate(of: holding.holder, on: link.id, &out)
+                return credentials.requestCertificate(of: ack.holder, on: link.id, &out)
             }
             guard member.state != .revoked else { return out.count(.holdingUnknown) }
-            try holding.verify(in: membership.identity.mesh, &out)
-            standing = Acknowledgements.Standing(
-                isNear: member.site == links.own.ticket.site, isCentral: member.isCentral)
+            try ack.verify(in: membership.identity.mesh, &out)
+            role = AckTracker.ReplicaRole(
+                isSameSite: member.site == links.own.ticket.site, isCentral: member.isCentral)
         }
-        let (verdict, effects) = writes.hear(holding, from: standing)
-        if verdict == .otherCommit { out.count(.holdingOther) }
-        if standing.isNear, case .answer(_, let reached)? = effects.last {
-            hedging.quickest = reached.holders
+        let (verdict, effects) = writes.receive(ack, from: role)
+        if verdict == .commitMismatch { out.count(.holdingOther) }
+        if role.isSameSite, case .complete(_, let status)? = effects.last {
+            hedging.quickest = status.holders
         }
         perform(effects, links: links, &out)
     }
 
     /// - Parameter now: nil sends a request to all replicas at once.
     private mutating func perform(
-        _ effects: [Acknowledgements.Effect], links: LinkTable, hedgingAt now: Instant? = nil,
+        _ effects: [AckTracker.Effect], links: LinkTable, hedgingAt now: Instant? = nil,
         _ out: inout Output
     ) {
         for effect in effects {
             switch effect {
-            case .ask(let log, let through, let level):
+            case .requestAck(let log, let through, let level):
                 request(log, through: through, level: level, links: links, hedgingAt: now, &out)
-            case .measure(let log):
-                if measuring.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
-            case .answer(let number, let reached):
-                out.count(reached.isMet ? .ackMet : .ackLate)
-                out.emit(.acknowledged(number, reached))
+            case .readLogEnd(let log):
+                if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
+            case .complete(let number, let status):
+                out.count(status.isMet ? .ackMet : .ackLate)
+                out.emit(.acknowledged(number, status))
             }
         }
     }
@@ -135,23 +135,23 @@ struct Acknowledger {
         let replicas: [Link] = links.ids(concerning: links.own.ticket.site)
             .compactMap { links[$0] }.filter { $0.peer.replicates(log.scope) }
         var targets: [Link] = replicas.filter(\.isSameSite)
-        var want = WantMessage(log, through: through, .receiver)
+        var message = AckRequest(log, through: through, .receiver)
         switch level {
         case .local: return
         case .site:
             if let now {
-                targets = hedging.choose(among: targets, for: want, level: level, now: now)
+                targets = hedging.choose(among: targets, for: message, level: level, now: now)
             }
         case .central where replicas.contains(where: \.isCentral):
             targets = replicas.filter(\.isCentral)
         // The neighbour that is the gateway relays the request.
-        case .central: want = WantMessage(log, through: through, .centre)
+        case .central: message = AckRequest(log, through: through, .centre)
         }
-        for link in targets { out.send(.want(want.encoded), to: link.id) }
+        for link in targets { out.send(.ackRequest(message.encoded), to: link.id) }
     }
 }
 
-extension Holding {
+extension ReplicaAck {
     func verify(in mesh: MeshID, _ out: inout Output) throws(PeerFault) {
         if isAuthentic(in: mesh) { return }
         out.count(.holdingForged)

@@ -115,11 +115,12 @@ struct DeliveryLedger {
 
     /// A fork replaced the end of `log`, which may now be shorter.
     mutating func truncate(_ log: LogName, to frontier: UInt64) {
-        guard let runs = unsent[log], let cut = runs.first(where: { $0.last > frontier }) else {
+        guard let runs = unsent[log], let split = runs.first(where: { $0.last > frontier }) else {
             return
         }
-        let kept = runs.filter { $0.last < frontier } + [Run(last: frontier, since: cut.since)]
-        unsent[log] = frontier > confirmed[log] ?? 0 ? kept : nil
+        let remaining =
+            runs.filter { $0.last < frontier } + [Run(last: frontier, since: split.since)]
+        unsent[log] = frontier > confirmed[log] ?? 0 ? remaining : nil
     }
 
     /// Stops waiting for the records of some authors.

@@ -66,7 +66,7 @@ struct DeliveryTracker {
 
     /// False at the centre, and behind a gateway of wire version 1, which passes on none.
     static func receivesConfirmations(
-        links: LinkTable, gateway: NodeID, reports: ReportBook
+        links: LinkTable, gateway: NodeID, reports: ReportTable
     ) -> Bool {
         guard !links.own.ticket.isCentral else { return false }
         if links.unordered.contains(where: \.isCentral) { return true }
@@ -98,7 +98,9 @@ struct DeliveryTracker {
         _ log: LogName, to frontier: UInt64, isFromCentre: Bool = false, own: Certificate,
         now: Instant
     ) {
-        guard !own.ticket.isCentral, !log.scope.isOfMesh, !log.author.life.isSeal else { return }
+        guard !own.ticket.isCentral, !log.scope.isBuiltIn, !log.author.generation.isSummary else {
+            return
+        }
         ledger.extend(log, to: frontier, now: now)
         polling.lastWrite = now
         if isFromCentre { _ = ledger.confirm(log, through: frontier) }
@@ -128,10 +130,10 @@ struct DeliveryTracker {
         guard !links.isEmpty, let oldest = ledger.oldest else { return }
         let logs: [LogName] = ledger.frontiers.keys.sorted()
         let isLate: Bool = now.since(oldest) >= Self.neighbourDelay
-        let asked: [Link] = links.sorted {
+        let targets: [Link] = links.sorted {
             $0.isCentral || ($0.isSameSite && (isLate || $0.node == gateway))
         }
-        for link in asked {
+        for link in targets {
             if link.isCentral || link.node == gateway {
                 replicator.send(withdrawn: withdrawnTails(for: link, links: links), to: link, &out)
             }
@@ -164,7 +166,7 @@ struct DeliveryTracker {
     /// - Parameter seen: how far this server has each log, from which a central server answers.
     /// - Returns: the logs of which more is confirmed.
     mutating func receive(
-        _ positions: [LogName: UInt64], on link: Link, seen: HeardLogs, links: LinkTable,
+        _ positions: [LogName: UInt64], on link: Link, seen: SeenLogs, links: LinkTable,
         isLargeSite: Bool, _ out: inout Output
     ) -> [LogName] {
         let wasShared = links.everShared(on: link)
@@ -182,12 +184,12 @@ struct DeliveryTracker {
         guard link.isCentral || link.isSameSite else { return [] }
         // In a small site the gateway reaches every server itself.
         let isRelayed: Bool = link.isCentral || isLargeSite
-        let news = confirm(positions, from: link.id, isRelayed: isRelayed, links: links, &out)
+        let advanced = confirm(positions, from: link.id, isRelayed: isRelayed, links: links, &out)
         if !link.isCentral {
             let behind = positions.filter { ledger.confirmed[$0.key] ?? 0 > $0.value }
             sendPositions(of: behind.map(\.key), to: link, links: links, &out)
         }
-        return news
+        return advanced
     }
 
     /// If this round or a later one ends in sync, the centre holds what is here at its start.
@@ -208,13 +210,13 @@ struct DeliveryTracker {
         _ positions: [LogName: UInt64], from source: LinkID, isRelayed: Bool, links: LinkTable,
         _ out: inout Output
     ) -> [LogName] {
-        var news: [LogName] = []
-        for (log, end) in positions where ledger.confirm(log, through: end) { news.append(log) }
-        guard isRelayed, !news.isEmpty else { return news }
+        var advanced: [LogName] = []
+        for (log, end) in positions where ledger.confirm(log, through: end) { advanced.append(log) }
+        guard isRelayed, !advanced.isEmpty else { return advanced }
         for link in links.sorted(where: { $0.id != source && $0.isSameSite && !$0.isCentral }) {
-            sendPositions(of: news, to: link, links: links, &out)
+            sendPositions(of: advanced, to: link, links: links, &out)
         }
-        return news
+        return advanced
     }
 
     private func sendPositions(

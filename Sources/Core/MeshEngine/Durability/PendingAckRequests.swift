@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// The acknowledgement requests that wait for a log to become durable up to a sequence number.
-struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
+struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable {
     /// The number of logs for which one requester may have open requests.
     static var logsMax: Int { 64 }
 
@@ -14,61 +14,61 @@ struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
         var high: UInt64
     }
 
-    private var questions: [LogName: [Asker: Range]] = [:]
-    private var counts: [Asker: Int] = [:]
+    private var ranges: [LogName: [Requester: Range]] = [:]
+    private var counts: [Requester: Int] = [:]
 
     init() {}
 
-    var isEmpty: Bool { questions.isEmpty }
+    var isEmpty: Bool { ranges.isEmpty }
 
     /// Whether an open request of this requester covers a sequence number.
-    func contains(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
-        questions[log]?[asker].map { through <= $0.high } ?? false
+    func contains(_ log: LogName, through: UInt64, by requester: Requester) -> Bool {
+        ranges[log]?[requester].map { through <= $0.high } ?? false
     }
 
     /// The open request with the lowest sequence number.
-    func first(for log: LogName) -> (through: UInt64, asker: Asker)? {
-        let open: [(UInt64, Asker)] = (questions[log] ?? [:]).map { ($0.value.low, $0.key) }
+    func first(for log: LogName) -> (through: UInt64, requester: Requester)? {
+        let open: [(UInt64, Requester)] = (ranges[log] ?? [:]).map { ($0.value.low, $0.key) }
         return open.min { $0 < $1 }
     }
 
     /// - Returns: false if the requester has open requests for too many logs.
-    mutating func ask(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
-        if let known = questions[log]?[asker] {
-            questions[log]?[asker] = Range(
+    mutating func add(_ log: LogName, through: UInt64, by requester: Requester) -> Bool {
+        if let known = ranges[log]?[requester] {
+            ranges[log]?[requester] = Range(
                 low: min(known.low, through), high: max(known.high, through))
             return true
         }
-        guard counts[asker, default: 0] < Self.logsMax else { return false }
-        counts[asker, default: 0] += 1
-        questions[log, default: [:]][asker] = Range(low: through, high: through)
+        guard counts[requester, default: 0] < Self.logsMax else { return false }
+        counts[requester, default: 0] += 1
+        ranges[log, default: [:]][requester] = Range(low: through, high: through)
         return true
     }
 
     /// Removes the requests that are satisfied once `log` is durable up to `through`, and returns
     /// their requesters.
-    mutating func take(_ log: LogName, through: UInt64) -> [Asker] {
-        guard let all = questions[log] else { return [] }
-        let told = all.compactMap { $0.value.low <= through ? $0.key : nil }.sorted()
-        for asker in told {
-            if let high = all[asker]?.high, high > through {
-                questions[log]?[asker] = Range(low: through + 1, high: high)
+    mutating func take(_ log: LogName, through: UInt64) -> [Requester] {
+        guard let all = ranges[log] else { return [] }
+        let satisfied = all.compactMap { $0.value.low <= through ? $0.key : nil }.sorted()
+        for requester in satisfied {
+            if let high = all[requester]?.high, high > through {
+                ranges[log]?[requester] = Range(low: through + 1, high: high)
             } else {
-                remove(log, asker)
+                remove(log, requester)
             }
         }
-        return told
+        return satisfied
     }
 
-    mutating func forget(_ asker: Asker) {
-        guard counts[asker] != nil else { return }
-        for (log, all) in questions where all[asker] != nil { remove(log, asker) }
+    mutating func removeAll(_ requester: Requester) {
+        guard counts[requester] != nil else { return }
+        for (log, all) in ranges where all[requester] != nil { remove(log, requester) }
     }
 
-    private mutating func remove(_ log: LogName, _ asker: Asker) {
-        guard questions[log]?.removeValue(forKey: asker) != nil else { return }
-        if questions[log]?.isEmpty == true { questions[log] = nil }
-        let left = counts[asker, default: 1] - 1
-        counts[asker] = left > 0 ? left : nil
+    private mutating func remove(_ log: LogName, _ requester: Requester) {
+        guard ranges[log]?.removeValue(forKey: requester) != nil else { return }
+        if ranges[log]?.isEmpty == true { ranges[log] = nil }
+        let remaining = counts[requester, default: 1] - 1
+        counts[requester] = remaining > 0 ? remaining : nil
     }
 }

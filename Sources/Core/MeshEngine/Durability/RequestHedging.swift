@@ -10,7 +10,7 @@ internal import MeshReplication
 struct RequestHedging {
     /// A request that some neighbours have not been sent yet.
     struct Hedge {
-        let want: WantMessage
+        let request: AckRequest
         let level: AckLevel
         let links: [LinkID]
         let due: Instant
@@ -31,10 +31,10 @@ struct RequestHedging {
 
     /// Returns the neighbours to ask at once, and remembers the others.
     mutating func choose(
-        among neighbours: [Link], for want: WantMessage, level: AckLevel, now: Instant
+        among neighbours: [Link], for request: AckRequest, level: AckLevel, now: Instant
     ) -> [Link] {
         guard case .site(let count) = level, neighbours.count >= count,
-            hedges.count < Acknowledgements.waitingMax
+            hedges.count < AckTracker.waitingMax
         else { return neighbours }
         requestCount = (requestCount + 1) % Self.raceInterval
         let chosen: [Link] = neighbours.filter { quickest.contains($0.node) && !$0.isDeparting }
@@ -42,7 +42,7 @@ struct RequestHedging {
         let others: [LinkID] = neighbours.map(\.id).filter { id in !chosen.contains { $0.id == id }
         }
         hedges.append(
-            Hedge(want: want, level: level, links: others, due: now.advanced(by: Self.delay)))
+            Hedge(request: request, level: level, links: others, due: now.advanced(by: Self.delay)))
         return chosen
     }
 

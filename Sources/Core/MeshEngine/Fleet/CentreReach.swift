@@ -34,7 +34,7 @@ extension CentreReach {
     /// - Parameter overdue: the linked peers that leave a ping unanswered.
     init(
         centres: some Sequence<Certificate>, links: LinkTable, membership: Membership,
-        reports: ReportBook, overdue: Set<NodeID>, now: Instant
+        reports: ReportTable, overdue: Set<NodeID>, now: Instant
     ) {
         let own: Ticket = links.own.ticket
         let centres: [Member] = centres.filter { own.isCentral || $0.ticket.serves(site: own.site) }

@@ -4,10 +4,10 @@ internal import MeshCore
 internal import MeshMembership
 
 /// Decides when to stop waiting for peers to repair corrupt records, and to sign them again.
-struct DamageWatch {
+struct CorruptionWatch {
     private let rewriteInterval: Duration
     /// The store's count of corruption events, and when it last changed.
-    private var lastDamage: (count: Int, at: Instant)?
+    private var lastCorruption: (count: Int, at: Instant)?
     private var lastRewrite: Instant?
 
     init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
@@ -21,12 +21,14 @@ struct DamageWatch {
     ///
     /// - Returns: whether there is corruption that a peer may still repair.
     mutating func check(
-        _ holdings: Holdings, links: LinkTable, progress: PeerProgress, membership: Membership,
+        _ counts: StoreCounts, links: LinkTable, progress: PeerProgress, membership: Membership,
         now: Instant, _ out: inout Output
     ) -> Bool {
-        guard holdings.damaged > 0 else { return false }
-        if lastDamage?.count != holdings.damageMet { lastDamage = (holdings.damageMet, now) }
-        let since: Instant = lastDamage?.at ?? now
+        guard counts.corruptRecords > 0 else { return false }
+        if lastCorruption?.count != counts.corruptionEvents {
+            lastCorruption = (counts.corruptionEvents, now)
+        }
+        let since: Instant = lastCorruption?.at ?? now
         guard !links.isEmpty,
             links.unordered.allSatisfy({ progress.lastInSync($0.node) ?? since > since })
         else { return true }

@@ -4,7 +4,7 @@ package import MeshCore
 package import MeshMembership
 
 /// The number of records that this server has and another server lacks.
-package struct Lack: Hashable, Sendable {
+package struct RecordLag: Hashable, Sendable {
     package let count: UInt64
     /// The age of the count; zero if it is current.
     package let age: Duration
@@ -17,16 +17,16 @@ package struct Lack: Hashable, Sendable {
 
 /// This server's view of one server of the mesh. It combines the results of anti-entropy,
 /// membership gossip and that server's own health report. Unknown values are nil.
-package struct ServerStanding: Sendable {
+package struct ObservedServer: Sendable {
     package let name: String
     package let site: String
     package var state: Member.State
     /// How long it has been in `state`. For a server that was already unreachable when this process
     /// started, this is the age of its last report.
     package var inStateFor: Duration?
-    package let lack: Lack?
+    package let lag: RecordLag?
     /// The faults that it reports; empty if its report is stale.
-    package let troubles: [ServerReport.Trouble]
+    package let healthCodes: [ServerReport.HealthCode]
     /// Its latest report, however old.
     package var report: ServerReport.Content?
     package let reportAge: Duration?
@@ -41,8 +41,9 @@ package struct ServerStanding: Sendable {
     ///   - overdue: the linked nodes that leave a ping unanswered.
     ///   - undelivered: for a central server, this site's records that it has not confirmed.
     package init(
-        name: String, site: String, _ member: Member?, _ exchange: Exchange?, peer: PeerStatus?,
-        reports: ReportBook, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
+        name: String, site: String, _ member: Member?, _ syncState: PeerSyncState?,
+        peer: PeerStatus?,
+        reports: ReportTable, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
         undelivered: PendingRecords? = nil, now: Instant
     ) {
         self.name = name
@@ -52,44 +53,45 @@ package struct ServerStanding: Sendable {
         state = known == .alive && isDoubtful ? .suspect : known
         let entry = reports.all[node]
         report = entry?.report.content
-        reportAge = entry.map { max(.zero, now.since($0.said)) }
+        reportAge = entry.map { max(.zero, now.since($0.issuedAt)) }
         let isFresh = entry?.isFresh(now: now) ?? false
         isReportFresh = isFresh
-        troubles = isFresh ? entry?.report.content.troubles ?? [] : []
+        healthCodes = isFresh ? entry?.report.content.healthCodes ?? [] : []
         let since = member?.inStateSince ?? peer?.since
         let wasHeard = member?.presence != nil || peer != nil
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
-        let isStuck = troubles.contains { $0 == .behind || $0.stopsWrites }
+        let isStuck = healthCodes.contains { $0 == .behind || $0.stopsWrites }
         // The centre's reports do not count the scopes of sites.
         let isWaiting: Bool =
             state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
-        let least: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
-        func completed(_ reported: Lack) -> Lack {
-            reported.count < least ? Lack(count: least, age: .zero) : reported
+        let minimum: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
+        func withUndelivered(_ reported: RecordLag) -> RecordLag {
+            reported.count < minimum ? RecordLag(count: minimum, age: .zero) : reported
         }
-        if peer != nil, isStuck || (isFresh && exchange?.behind == nil),
-            let reported = entry.flatMap({ Self.lack($0, now) })
+        if peer != nil, isStuck || (isFresh && syncState?.behind == nil),
+            let reported = entry.flatMap({ Self.lag($0, now) })
         {
             // It may have refused what the link counts as sent, or no round has counted all.
-            lack = completed(reported)
+            lag = withUndelivered(reported)
         } else if let peer {
             let pending: UInt64 = max(
                 peer.recordsInFlight, state == .alive ? 0 : peer.recordsUnanswered)
-            lack = exchange?.behind.map {
+            lag = syncState?.behind.map {
                 let (sum, overflow) = $0.addingReportingOverflow(pending)
-                return Lack(count: overflow ? .max : sum, age: .zero)
+                return RecordLag(count: overflow ? .max : sum, age: .zero)
             }
         } else if state == .alive {
             // It replicates through other servers, so only its own report shows what it has.
-            lack = isFresh ? entry.flatMap { Self.lack($0, now) }.map(completed) : nil
-        } else if let exchange, let count = exchange.behind, !exchange.hasEnded(before: entry?.said)
+            lag = isFresh ? entry.flatMap { Self.lag($0, now) }.map(withUndelivered) : nil
+        } else if let syncState, let count = syncState.behind,
+            !syncState.hasEnded(before: entry?.issuedAt)
         {
-            lack = Lack(count: count, age: .zero)
+            lag = RecordLag(count: count, age: .zero)
         } else {
             // Its last report also covers what it received through other servers.
-            lack = reports.lack(of: node, inSite: site).map { [reportAge] in
-                completed(Lack(count: $0, age: reportAge ?? .zero))
+            lag = reports.lag(of: node, inSite: site).map { [reportAge] in
+                withUndelivered(RecordLag(count: $0, age: reportAge ?? .zero))
             }
         }
     }
@@ -106,34 +108,34 @@ package struct ServerStanding: Sendable {
 
     /// Creates a view from fixed values, for tests.
     init(
-        name: String, site: String, state: Member.State, inStateFor: Duration?, lack: Lack?,
-        troubles: [ServerReport.Trouble], report: ServerReport.Content? = nil
+        name: String, site: String, state: Member.State, inStateFor: Duration?, lag: RecordLag?,
+        healthCodes: [ServerReport.HealthCode], report: ServerReport.Content? = nil
     ) {
         (self.name, self.site, self.state) = (name, site, state)
-        (self.inStateFor, self.lack, self.troubles) = (inStateFor, lack, troubles)
+        (self.inStateFor, self.lag, self.healthCodes) = (inStateFor, lag, healthCodes)
         (self.report, reportAge) = (report, report.map { _ in .zero })
         isReportFresh = report != nil
     }
 
     /// Creates this server's view of itself, in which it is alive and has no lag.
-    package init(own name: String, site: String, _ reports: ReportBook, unsent: PendingRecords?) {
+    package init(own name: String, site: String, _ reports: ReportTable, unsent: PendingRecords?) {
         self.name = name
         self.site = site
         state = .alive
         inStateFor = nil
-        lack = Lack(count: 0, age: .zero)
+        lag = RecordLag(count: 0, age: .zero)
         var content = reports.own?.report.content
         content?.unsent = unsent
         report = content
-        troubles = report?.troubles ?? []
+        healthCodes = report?.healthCodes ?? []
         (reportAge, isReportFresh) = (.zero, true)
     }
 
-    private static func lack(_ entry: ReportBook.Entry, _ now: Instant) -> Lack? {
-        entry.lacked.map { Lack(count: $0, age: max(.zero, now.since(entry.said))) }
+    private static func lag(_ entry: ReportTable.Entry, _ now: Instant) -> RecordLag? {
+        entry.lag.map { RecordLag(count: $0, age: max(.zero, now.since(entry.issuedAt))) }
     }
 }
 
-extension ServerReport.Trouble {
+extension ServerReport.HealthCode {
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 }

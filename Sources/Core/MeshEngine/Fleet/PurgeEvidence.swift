@@ -12,7 +12,7 @@ extension PurgeEvidence {
     /// Gathers what this server knows of its clock and its peers, for deciding what to purge.
     init(
         clock: HostClock, links: LinkTable, keepAlive: KeepAlive, progress: PeerProgress,
-        membership: Membership, reports: ReportBook, at now: Instant
+        membership: Membership, reports: ReportTable, at now: Instant
     ) {
         self.init()
         guard let wall = clock.wall(now: now), let steady = clock.steadySince else { return }
@@ -28,19 +28,19 @@ extension PurgeEvidence {
             guard let proven = progress.lastInSync(link.node) else { return false }
             return proven >= link.since && now.since(proven) <= Self.agreementAgeMax
         }
-        let troubled: [Member] = members.filter { member in
+        let unhealthy: [Member] = members.filter { member in
             member.state == .alive
-                && reports.all[member.node]?.report.content.troubles
-                    .contains { [.damaged, .behind, .copied].contains($0) } == true
+                && reports.all[member.node]?.report.content.healthCodes
+                    .contains { [.corrupt, .behind, .copied].contains($0) } == true
         }
-        let sites: Set<String> = Set(inSync.map(\.site)).subtracting(troubled.map(\.site))
+        let sites: Set<String> = Set(inSync.map(\.site)).subtracting(unhealthy.map(\.site))
         let done = members.filter { $0.isFormer || ($0.state == .alive && sites.contains($0.site)) }
         settled = Set(done.map(\.node) + [links.own.node])
     }
 
     /// Whether a member may run a release that cannot purge. An unreachable server that has never
     /// reported does not block a purge, because it may never return.
-    private static func mayBeOutdated(_ member: Member, report: ReportBook.Entry?) -> Bool {
+    private static func mayBeOutdated(_ member: Member, report: ReportTable.Entry?) -> Bool {
         if member.isFormer { return false }
         guard let report else { return member.state != .away }
         return report.report.content.wireVersion == nil

@@ -8,33 +8,33 @@ internal import MeshTrust
 /// Signs this server's health reports, and floods every server's reports to the peers that need
 /// them. The article `ServerReports` has the rules.
 struct ReportGossip {
-    private(set) var book: ReportBook
+    private(set) var table: ReportTable
     private let ownNode: NodeID
     private var routing: ReportRouting = ReportRouting()
     private var throttles: [LinkID: ReportThrottle] = [:]
 
     init(own: NodeID, now: Instant) {
         ownNode = own
-        book = ReportBook(now: now)
+        table = ReportTable(now: now)
     }
 
     mutating func remove(_ id: LinkID) { throttles[id] = nil }
 
     /// Asks the store for its counts if they are due, and returns whether it did.
     mutating func requestCounts(now: Instant, _ out: inout Output) -> Bool {
-        guard book.isLookDue(now: now) else { return false }
-        out.request(.countHoldings)
+        guard table.isSampleDue(now: now) else { return false }
+        out.request(.countRecords)
         return true
     }
 
-    mutating func counted(_ holdings: Holdings, now: Instant) {
-        book.look(holdings.known, now: now)
+    mutating func counted(_ counts: StoreCounts, now: Instant) {
+        table.recordSample(counts.records, now: now)
     }
 
     mutating func memberChanged(_ node: NodeID, to state: Member.State) {
-        if state == .away { book.lost(node) }
-        guard state == .left || state == .revoked, book.all[node] != nil else { return }
-        book.forget(node)
+        if state == .away { table.markUnreachable(node) }
+        guard state == .left || state == .revoked, table.all[node] != nil else { return }
+        table.forget(node)
         routing.forget(node)
     }
 
@@ -43,7 +43,7 @@ struct ReportGossip {
         guard let (bytes, age) = known.report, let report = try? ServerReport(decoding: bytes),
             report.node == known.certificate.node, report.isAuthentic(in: mesh)
         else { return }
-        book.recall(report, age: age, now: now)
+        table.restore(report, age: age, now: now)
         routing.note(report, ofSite: known.certificate.ticket.site)
     }
 
@@ -51,8 +51,8 @@ struct ReportGossip {
     mutating func takeUnsaved(
         now: Instant, isStopping: Bool
     ) -> [(node: NodeID, report: [UInt8], age: Duration)] {
-        book.takeUnkept(now: now, isStopping: isStopping).map { entry in
-            (entry.report.node, entry.report.encoded, now.since(entry.said))
+        table.takeUnsaved(now: now, isStopping: isStopping).map { entry in
+            (entry.report.node, entry.report.encoded, now.since(entry.issuedAt))
         }
     }
 
@@ -60,16 +60,16 @@ struct ReportGossip {
     func areUnwritable(_ centres: [Certificate], now: Instant) -> Bool {
         !centres.isEmpty
             && centres.allSatisfy { centre in
-                guard let entry = book.all[centre.node], entry.isFresh(now: now) else {
+                guard let entry = table.all[centre.node], entry.isFresh(now: now) else {
                     return false
                 }
-                return entry.report.content.troubles.contains(where: \.stopsWrites)
+                return entry.report.content.healthCodes.contains(where: \.stopsWrites)
             }
     }
 
     /// Whether some of these servers have reported, but none recently.
     func areStale(_ centres: [Certificate], now: Instant) -> Bool {
-        let entries: [ReportBook.Entry] = centres.compactMap { book.all[$0.node] }
+        let entries: [ReportTable.Entry] = centres.compactMap { table.all[$0.node] }
         return !entries.isEmpty && !entries.contains { $0.isFresh(now: now) }
     }
 
@@ -82,18 +82,18 @@ struct ReportGossip {
     ) -> Bool {
         var content: ServerReport.Content = content
         content.declinesRelay = ReportRouting.canDeclineRelay(membership)
-        if let report = book.speak(
+        if let report = table.issueIfDue(
             content, as: membership.identity, incarnation: membership.presence.version.incarnation,
             isLargeSite: membership.isLargeSite, now: now)
         {
             flood(report, from: nil, links: links, membership: membership, now: now, &out)
         }
-        return book.own?.report.content.hasSameHealth(as: content) == true
+        return table.own?.report.content.hasSameHealth(as: content) == true
     }
 
     /// Sends a new peer this server's report, and the fresh ones of others that it needs.
     func sendAll(to link: Link, membership: Membership, now: Instant, _ out: inout Output) {
-        if let own = book.own, membership.mayKnow(link.node, about: ownNode) {
+        if let own = table.own, membership.mayKnow(link.node, about: ownNode) {
             resend(own.report, to: link, now: now, &out)
         }
         resendFresh(to: link, now: now, &out) {
@@ -113,7 +113,7 @@ struct ReportGossip {
         }
         let mesh: MeshID = membership.identity.mesh
         guard report.node != ownNode else {
-            if report.isAuthentic(in: mesh) { book.goOn(after: report) }
+            if report.isAuthentic(in: mesh) { table.resume(after: report) }
             return
         }
         guard let member = membership.member(report.node), member.state != .revoked else {
@@ -122,11 +122,11 @@ struct ReportGossip {
         let age: Duration = .milliseconds(Int64(age))
         // The other end sends its first reports before it learns that the link is metered.
         let isMetered: Bool = isMetered || link.isMetered
-        let wantedRelay: Bool = routing.wantsRelay(member.site, book: book, now: now)
-        switch book.news(report, age: age, now: now) {
-        case .known: if isMetered { book.markMetered(report.node) }
-        case .hasty: out.count(.reportOverLimit)
-        case .old(let newer):
+        let wantedRelay: Bool = routing.wantsRelay(member.site, table: table, now: now)
+        switch table.classify(report, age: age, now: now) {
+        case .duplicate: if isMetered { table.markMetered(report.node) }
+        case .tooFrequent: out.count(.reportOverLimit)
+        case .stale(let newer):
             out.count(.reportOld)
             // A server that was restored from a snapshot does not know its latest version.
             if link.node == report.node { resend(newer, to: link, now: now, &out) }
@@ -135,12 +135,12 @@ struct ReportGossip {
                 out.count(.reportForged)
                 throw .forgery(.reports)
             }
-            book.hear(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
+            table.insert(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
             routing.note(report, ofSite: member.site)
             flood(report, from: link.id, links: links, membership: membership, now: now, &out)
         }
         if membership.isPartitioned, !wantedRelay,
-            routing.wantsRelay(member.site, book: book, now: now)
+            routing.wantsRelay(member.site, table: table, now: now)
         {
             beginRelay(to: member.site, links: links, membership: membership, now: now, &out)
         }
@@ -165,7 +165,7 @@ struct ReportGossip {
             return false
         }
         return !ReportRouting.isRelay(of: author, to: link, membership: membership)
-            || routing.wantsRelay(link.site, book: book, now: now)
+            || routing.wantsRelay(link.site, table: table, now: now)
     }
 
     private mutating func flood(
@@ -195,14 +195,15 @@ struct ReportGossip {
     private func resendFresh(
         to link: Link, now: Instant, _ out: inout Output, of isIncluded: (NodeID) -> Bool
     ) {
-        let fresh = book.all.filter { $0.value.isFresh(now: now) && isIncluded($0.key) }
+        let fresh = table.all.filter { $0.value.isFresh(now: now) && isIncluded($0.key) }
         for (_, entry) in fresh.sorted(by: { $0.key < $1.key }) {
             resend(entry.report, to: link, now: now, &out)
         }
     }
 
     private func resend(_ report: ServerReport, to link: Link, now: Instant, _ out: inout Output) {
-        let signed: Instant? = report.node == ownNode ? book.own?.at : book.all[report.node]?.said
+        let signed: Instant? =
+            report.node == ownNode ? table.own?.at : table.all[report.node]?.issuedAt
         let age = signed.map { now.since($0).nanoseconds / 1_000_000 } ?? 0
         send(report.encoded, of: report.node, age: UInt32(clamping: age), to: link, &out)
     }
@@ -211,7 +212,7 @@ struct ReportGossip {
         _ bytes: [UInt8], of node: NodeID, age: UInt32, to link: Link, _ out: inout Output
     ) {
         let isMetered: Bool =
-            link.isMetered || (link.peer.wireVersion >= 2 && book.all[node]?.isMetered == true)
+            link.isMetered || (link.peer.wireVersion >= 2 && table.all[node]?.isMetered == true)
         out.send(
             isMetered ? .meteredReport(age: age, bytes) : .report(age: age, bytes), to: link.id)
     }

@@ -41,8 +41,8 @@ struct ReportRouting {
     }
 
     /// A request expires with its report, so a server that is switched off costs its site nothing.
-    func wantsRelay(_ site: String, book: ReportBook, now: Instant) -> Bool {
-        requesters[site]?.contains { book.all[$0]?.isFresh(now: now) == true } ?? false
+    func wantsRelay(_ site: String, table: ReportTable, now: Instant) -> Bool {
+        requesters[site]?.contains { table.all[$0]?.isFresh(now: now) == true } ?? false
     }
 
     /// Whether a peer gets the reports of `author` from this server only on request.

@@ -30,22 +30,24 @@ struct SelfCheck {
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
-    private var store: (holdings: Holdings, isDamaged: Bool)?
-    private var damage: DamageWatch
+    private var store: (counts: StoreCounts, isCorrupt: Bool)?
+    private var corruption: CorruptionWatch
     private var blocked: BlockedNeighbours = BlockedNeighbours()
     private var lastDuplicateBeacon: Instant?
 
-    init(tuning: EngineTuning) { damage = DamageWatch(rewriteInterval: tuning.rewriteInterval) }
+    init(tuning: EngineTuning) {
+        corruption = CorruptionWatch(rewriteInterval: tuning.rewriteInterval)
+    }
 
     /// User records that neighbours or the centre report and this server lacks, by scope.
-    var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isOfMesh } }
+    var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isBuiltIn } }
 
     /// Whether another process runs with this node's key.
     func hasDuplicate(now: Instant) -> Bool {
         lastDuplicateBeacon.map { now.since($0) < Self.duplicateMemory } ?? false
     }
 
-    var isDiskFull: Bool { store?.holdings.isDiskFull == true }
+    var isDiskFull: Bool { store?.counts.isDiskFull == true }
 
     var isDiskFailing: Bool { isDiskFull || host.diskCondition != .working }
 
@@ -73,7 +75,7 @@ struct SelfCheck {
 
     /// Takes the store's counts, and compares them with those that other servers report.
     mutating func counted(
-        _ holdings: Holdings, reports: ReportBook, progress: PeerProgress, links: LinkTable,
+        _ stored: StoreCounts, reports: ReportTable, progress: PeerProgress, links: LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
         // The highest counts in current reports that no later anti-entropy round has settled. Of
@@ -82,23 +84,23 @@ struct SelfCheck {
             var counts: [Scope: UInt64] = [:]
             for (node, entry) in reports.all where entry.isFresh(now: now) {
                 guard let member = membership.member(node), member.state == .alive,
-                    isSource(member), progress.lastInSync(node).map({ $0 < entry.said }) ?? true
+                    isSource(member), progress.lastInSync(node).map({ $0 < entry.issuedAt }) ?? true
                 else { continue }
-                counts.merge(entry.report.content.known) { max($0, $1) }
+                counts.merge(entry.report.content.recordCounts) { max($0, $1) }
             }
             return counts.filter { scope, _ in
-                (!scope.isOfMesh || scope.audience == .all) && links.own.allows(.read, scope)
+                (!scope.isBuiltIn || scope.audience == .all) && links.own.allows(.read, scope)
             }
         }
         let central: [Scope: UInt64] = highestCounts(by: \.isCentral)
         let local: [Scope: UInt64] = highestCounts { $0.site == links.own.ticket.site }
-        isBehindCentre = central.contains { $0.value > holdings.known[$0.key] ?? 0 }
-        lag.observe(own: holdings.known, reported: central.merging(local) { max($0, $1) }, now: now)
-        let isDamaged: Bool = damage.check(
-            holdings, links: links, progress: progress, membership: membership, now: now, &out)
+        isBehindCentre = central.contains { $0.value > stored.records[$0.key] ?? 0 }
+        lag.observe(own: stored.records, reported: central.merging(local) { max($0, $1) }, now: now)
+        let isCorrupt: Bool = corruption.check(
+            stored, links: links, progress: progress, membership: membership, now: now, &out)
         // A slow assessment delays the first report by one count at most.
         if store != nil { awaitsIssues = false }
-        store = (holdings, isDamaged)
+        store = (stored, isCorrupt)
     }
 
     /// - Parameter unsent: this site's records that the centre has not confirmed, if that is known.
@@ -118,58 +120,58 @@ struct SelfCheck {
         content.disk = host.disk
         content.issues = issues
 
-        var troubles: [ServerReport.Trouble] = hostTroubles(clock: clock, now: now)
-        if hasDuplicate(now: now) { troubles.append(.copied) }
-        if content.unsent?.isStalled == true { troubles.append(.unsent) }
-        if missing.values.contains(where: \.isStalled) { troubles.append(.behind) }
-        if content.blockedNeighbour != nil { troubles.append(.linkBlocked) }
+        var codes: [ServerReport.HealthCode] = hostCodes(clock: clock, now: now)
+        if hasDuplicate(now: now) { codes.append(.copied) }
+        if content.unsent?.isStalled == true { codes.append(.unsent) }
+        if missing.values.contains(where: \.isStalled) { codes.append(.behind) }
+        if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
         // A server that leaves the WAN to its gateway does not learn that a seed answers again.
-        if targets.contains(where: { $0.rung == .seed && $0.failures >= Engine.seedFailuresMax }),
+        if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
             centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
         {
-            troubles.append(.seedSilent)
+            codes.append(.seedSilent)
         }
-        content.troubles = troubles.sorted()
+        content.healthCodes = codes.sorted()
 
         // Other sites' scopes are left out: each site reports its own.
-        let known: [Scope: UInt64] = store?.holdings.known ?? [:]
+        let known: [Scope: UInt64] = store?.counts.records ?? [:]
         let listed = known.keys.sorted().filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
-        content.known = known.filter { listed.contains($0.key) }
+        content.recordCounts = known.filter { listed.contains($0.key) }
         let held: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
-        content.isWhole = store != nil && content.known.count == held
+        content.isComplete = store != nil && content.recordCounts.count == held
         return content
     }
 
-    private func hostTroubles(clock: HostClock, now: Instant) -> [ServerReport.Trouble] {
-        var troubles: [ServerReport.Trouble] = []
+    private func hostCodes(clock: HostClock, now: Instant) -> [ServerReport.HealthCode] {
+        var codes: [ServerReport.HealthCode] = []
         switch host.diskCondition {
         case .working: break
-        case .stalled: troubles.append(.diskStalled)
-        case .readOnly: troubles.append(.diskReadOnly)
+        case .stalled: codes.append(.diskStalled)
+        case .readOnly: codes.append(.diskReadOnly)
         }
         if isDiskFull {
-            troubles.append(.diskFull)
+            codes.append(.diskFull)
         } else if let disk = host.disk, disk.free < disk.total / Self.lowDiskDivisor {
-            troubles.append(.diskLow)
+            codes.append(.diskLow)
         }
-        if isExpiryFailing { troubles.append(.expiryFailed) }
-        if isFileContentMissing { troubles.append(.fileMissing) }
-        if host.lacksDescriptors { troubles.append(.noDescriptors) }
-        if store?.isDamaged == true { troubles.append(.damaged) }
-        if clock.verdict.error != nil { troubles.append(.clockWrong) }
+        if isExpiryFailing { codes.append(.expiryFailed) }
+        if isFileContentMissing { codes.append(.fileMissing) }
+        if host.lacksDescriptors { codes.append(.noDescriptors) }
+        if store?.isCorrupt == true { codes.append(.corrupt) }
+        if clock.verdict.error != nil { codes.append(.clockWrong) }
         if let certificateExpiry, let wall = clock.wall(now: now) {
             // Clients judge the certificate by their own clocks, so a wrong one here is corrected.
             let time: Duration = .milliseconds(wall) + (clock.verdict.error ?? .zero)
             let left: Duration = .seconds(certificateExpiry) - time
             if left < ReportTuning.certificateWarning {
-                troubles.append(left < .zero ? .certificateExpired : .certificateExpiring)
+                codes.append(left < .zero ? .certificateExpired : .certificateExpiring)
             }
         }
-        return troubles
+        return codes
     }
 
     /// Servers of this site that are alive and should be linked, but cannot be dialled.
@@ -178,7 +180,7 @@ struct SelfCheck {
     ) -> [NodeID] {
         let failed: [DialPlan.Target] = targets.filter { $0.lastFailure?.cause == .unreachable }
         guard !failed.isEmpty else { return [] }
-        return membership.roll.neighbours.filter { node in
+        return membership.summary.neighbours.filter { node in
             guard let member = membership.member(node), member.state == .alive, !member.isLinked,
                 membership.isNeighbour(node)
             else { return false }

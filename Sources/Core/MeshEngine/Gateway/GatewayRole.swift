@@ -28,10 +28,10 @@ struct GatewayRole {
     func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
 
     /// Whether this server can do without links to other sites.
-    func isRelieved(
+    func reliesOnGateway(
         links: LinkTable, keepAlive: KeepAlive, membership: Membership, plan: DialPlan, now: Instant
     ) -> Bool {
-        guard membership.isRelieved, !monitor.isInTrial else { return false }
+        guard membership.hasOtherGateway, !monitor.isInTrial else { return false }
         if Self.hasUplink(links, membership, plan: plan),
             !Self.isResponsive(
                 membership.gateway, links, keepAlive: keepAlive, membership: membership, now: now)
@@ -77,9 +77,9 @@ struct GatewayRole {
 
     mutating func ingestSubmitted() { uplink.ingestSubmitted() }
 
-    mutating func ingestCompleted(in scope: Scope, isNews: Bool, now: Instant) {
+    mutating func ingestCompleted(in scope: Scope, madeProgress: Bool, now: Instant) {
         uplink.ingestCompleted()
-        if isNews { monitor.progressed(.download(scope), now: now) }
+        if madeProgress { monitor.progressed(.download(scope), now: now) }
     }
 
     mutating func centreConfirmed(_ logs: [LogName], now: Instant) {
@@ -134,7 +134,7 @@ struct GatewayRole {
     /// Bypasses a gateway at which data stalls, and restores one that has recovered.
     mutating func check(
         _ expected: Expectations, links: LinkTable, keepAlive: KeepAlive,
-        membership: inout Membership, plan: DialPlan, reports: ReportBook, names: NameHolders,
+        membership: inout Membership, plan: DialPlan, reports: ReportTable, names: NameHolders,
         now: Instant, _ out: inout Output
     ) {
         // The centre's queue is long whenever many sites catch up at once.
@@ -148,9 +148,9 @@ struct GatewayRole {
         let hasUplink: Bool = Self.hasUplink(links, membership, plan: plan)
         var observation = GatewayMonitor.Observation(hasUplink: hasUplink)
         // A server whose own store fails receives nothing, whatever the gateway does.
-        if isWorking, membership.isRelieved { observation.gateway = membership.gateway }
+        if isWorking, membership.hasOtherGateway { observation.gateway = membership.gateway }
         observation.hasOtherCentre =
-            isWorking && hasUplink && !membership.isRelieved && expected.centres.count > 1
+            isWorking && hasUplink && !membership.hasOtherGateway && expected.centres.count > 1
         if observation.gateway != nil || observation.hasOtherCentre || monitor.isActive {
             observation.demands = expected.demands(now: now).union(
                 releases.keys.map(Demand.release))
@@ -195,12 +195,12 @@ struct GatewayRole {
     }
 
     private static func evidence(
-        state: Member.State?, isResponsive: Bool, report: ReportBook.Entry?, now: Instant
+        state: Member.State?, isResponsive: Bool, report: ReportTable.Entry?, now: Instant
     ) -> GatewayMonitor.Evidence {
         guard state == .alive || state == .suspect else { return .absent }
         guard isResponsive else { return .unresponsive }
-        guard let report, report.isFresh(now: now), report.lacked == 0 else { return .responsive }
-        return .inSync(report.said)
+        guard let report, report.isFresh(now: now), report.lag == 0 else { return .responsive }
+        return .inSync(report.issuedAt)
     }
 
     private static func notice(of event: GatewayMonitor.Event, names: NameHolders) -> Notice {
@@ -238,6 +238,6 @@ struct GatewayRole {
 
 extension DialPlan.Target {
     fileprivate var isUnreachedSeed: Bool {
-        node == nil && rung == .seed && lastFailure?.cause != .ownAddress
+        node == nil && source == .seed && lastFailure?.cause != .ownAddress
     }
 }

@@ -4,7 +4,7 @@ internal import MeshCore
 
 /// The distinct source addresses of a linked peer's discovery beacons. They are dialled if the link
 /// ends.
-struct BeaconTrail {
+struct BeaconHistory {
     struct Entry {
         let address: Address
         let incarnation: Incarnation

@@ -13,17 +13,17 @@ struct BeaconTimer {
     init(now: Instant) { next = now }
 
     /// Makes the next beacon due at once, for example after the host has gained an address.
-    mutating func hurry(now: Instant) { next = now }
+    mutating func expedite(now: Instant) { next = now }
 
     /// - Returns: the number of a beacon that is due; nil if none is.
     mutating func due(
-        siteSize: Int, _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
+        siteSize: Int, _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
     ) -> UInt64? {
         guard next <= now else { return nil }
-        let calm = max(tuning.beaconInterval, .milliseconds(300) * siteSize)
-        let quick = tuning.firstBeacons
-        let pause = sent < quick.count ? quick[Int(sent)] : calm
-        next = now.advanced(by: entropy.jittered(pause, by: 0.2))
+        let steadyInterval = max(tuning.beaconInterval, .milliseconds(300) * siteSize)
+        let initialIntervals = tuning.firstBeacons
+        let pause = sent < initialIntervals.count ? initialIntervals[Int(sent)] : steadyInterval
+        next = now.advanced(by: random.jittered(pause, by: 0.2))
         defer { sent += 1 }
         return sent
     }

@@ -12,37 +12,37 @@ package enum CloseReason: Hashable, Sendable {
     case notApproved
     case silence
     /// A peer of this site leaves a ping unanswered, although the connection is still open here.
-    case endGone
+    case halfOpen
     case goodbye
     /// The failure detector has declared the peer dead.
     case away
-    case twin
+    case duplicate
     case tooMany
     case otherGateway
     case otherPartition
     case noNeighbour
     case malformed(Part, WireError)
     case overCredit
-    case turnUnasked
+    case unsolicitedTurn
     case turnTooEarly
     case turnsTooMany
-    case sync(SyncRefusal)
+    case sync(SyncViolation)
     case strikes(Forgery)
     /// The transport has lost the connection. The text is for the log.
     case transport(String)
 
     /// Whether to discard the data that is queued for the peer. The kernel would otherwise send it
     /// when the network recovers, although nobody reads it and the next link sends it again.
-    package var isOfGonePeer: Bool {
+    package var isPeerUnreachable: Bool {
         switch self {
-        case .silence, .endGone, .away: true
+        case .silence, .halfOpen, .away: true
         default: false
         }
     }
 
     /// Whether the link ended without either end having chosen to close it.
     var isLoss: Bool {
-        if case .transport = self { true } else { isOfGonePeer }
+        if case .transport = self { true } else { isPeerUnreachable }
     }
 
     /// What could not be decoded.
@@ -67,21 +67,21 @@ extension CloseReason: CustomStringConvertible {
         case .ticketUsed: "another server already joined with the peer's ticket"
         case .notApproved: "the peer is waiting for approval"
         case .silence: "the peer timed out"
-        case .endGone: "the peer no longer has this link open"
+        case .halfOpen: "the peer no longer has this link open"
         case .goodbye: "the peer closed the link"
         case .away: "the peer is unreachable"
-        case .twin: "duplicate link to the same peer"
+        case .duplicate: "duplicate link to the same peer"
         case .tooMany: "too many links"
         case .otherGateway: "another server is this site's gateway"
         case .otherPartition: "another partition serves the site"
         case .noNeighbour: "the peer is no longer a gossip neighbour"
         case .malformed(let part, let error): "\(part.rawValue) cannot be decoded: \(error)"
         case .overCredit: "the peer exceeded its flow-control credit"
-        case .turnUnasked: "the peer sent an unsolicited sync message"
+        case .unsolicitedTurn: "the peer sent an unsolicited sync message"
         case .turnTooEarly: "a sync message arrived before its summary"
         case .turnsTooMany: "too many concurrent sync messages"
         case .sync(let refusal): "the peer violated the sync protocol: \(refusal)"
-        case .transport(let words): words
+        case .transport(let text): text
         case .strikes(let forgery):
             "the peer keeps sending \(forgery.rawValue) that fail verification"
         }

@@ -11,7 +11,7 @@ struct Dialler {
     /// Limits which servers of other sites are dialled.
     struct WANPolicy {
         /// Whether the gateway carries the site's links, so that this server needs none.
-        var isRelieved: Bool = false
+        var reliesOnGateway: Bool = false
         /// Whether the uplink has stalled, so that further central servers are tried.
         var isSearching: Bool = false
         /// The central servers whose seeds are dialled in the hope of reaching another.
@@ -27,7 +27,7 @@ struct Dialler {
     /// The networks that a gossiped address must be in; nil allows any.
     private var networks: [IPNetwork]?
     private var exchange: AddressExchange = AddressExchange()
-    private var beaconTrails: [LinkID: BeaconTrail] = [:]
+    private var beaconHistories: [LinkID: BeaconHistory] = [:]
     private var nextDialWhileRevoked: Instant?
 
     init(
@@ -46,9 +46,9 @@ struct Dialler {
         exchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
         let home: String = own.ticket.site
         let linkedSites: Set<String> = Set(links.unordered.map(\.site))
-        let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.linksWanted
+        let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.siteLinksMin
         let linked: Set<NodeID> = Set(links.unordered.map(\.node))
-        let due: [Address] = plan.due(
+        let due: [Address] = plan.takeDue(
             now: now, linked: linked, bypassing: wan.bypassed, atMost: limits.dialsAtOnce
         ) { node in
             if isRevoked(node) { return .never }
@@ -56,7 +56,7 @@ struct Dialler {
             if let site, site != home {
                 if membership.member(node).map(wan.isAllowed) == false { return .later }
                 if wan.isSearching, membership.member(node)?.isCentral == true { return .wanted }
-                return wan.isRelieved || linkedSites.contains(site) ? .notNow : .wanted
+                return wan.reliesOnGateway || linkedSites.contains(site) ? .notNow : .wanted
             }
             return membership.isNeighbour(node) || (site == nil && hasFewLinks) ? .wanted : .later
         }
@@ -72,14 +72,15 @@ struct Dialler {
     /// Dials one address now and then. A newer root document may have withdrawn this server's
     /// revocation, and peers present it in the handshake.
     mutating func dialWhileRevoked(
-        entropy: inout SeededGenerator, now: Instant, _ out: inout Output
+        random: inout SeededGenerator, now: Instant, _ out: inout Output
     ) {
         guard let next = nextDialWhileRevoked else {
-            return nextDialWhileRevoked = now.advanced(by: tuning.revokedAskFirst)
+            return nextDialWhileRevoked = now.advanced(by: tuning.revokedDialDelay)
         }
         guard next <= now else { return }
-        nextDialWhileRevoked = now.advanced(by: entropy.jittered(tuning.revokedAsk, by: 0.2))
-        for address in plan.due(now: now, linked: [], atMost: 1) {
+        nextDialWhileRevoked = now.advanced(
+            by: random.jittered(tuning.revokedDialInterval, by: 0.2))
+        for address in plan.takeDue(now: now, linked: [], atMost: 1) {
             out.emit(.dial(address, avoiding: []))
         }
     }
@@ -93,13 +94,13 @@ struct Dialler {
             links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
         else { return }
         let surplus: [Link] = links.sorted { link in
-            link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkRest
+            link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkAgeMin
                 && !isBusy(link.id) && !membership.isNeighbour(link.node)
         }
         if let link = surplus.first { out.close(link, .noNeighbour) }
     }
 
-    mutating func networkChanged(now: Instant) { plan.hurry(now: now) }
+    mutating func networkChanged(now: Instant) { plan.networkChanged(now: now) }
 
     /// Takes the inputs that concern only dialling.
     mutating func handle(
@@ -138,7 +139,7 @@ struct Dialler {
         now: Instant, _ out: inout Output
     ) {
         if let node = plan.failed(address, failure, now: now) {
-            membership.unreachable(node, isHostThere: !failure.cause.isOfPath, now: now)
+            membership.dialFailed(node, hostAnswered: !failure.cause.isNetworkFailure, now: now)
         }
         guard failure.cause == .ownAddress, own.ticket.isCentral else { return }
         confirmSeed(address, links: links, membership: membership, now: now, &out)
@@ -162,7 +163,7 @@ struct Dialler {
         from node: NodeID, origin: LinkOrigin, reason: String, now: Instant
     ) {
         guard let address = origin.dialled else { return }
-        plan.met(node, at: address)
+        plan.recordNode(node, at: address)
         plan.failed(address, DialFailure(.certificateRefused, reason), now: now)
     }
 
@@ -176,9 +177,9 @@ struct Dialler {
     /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
     ///   that met the other one first closes every link at once, so this backs off.
     mutating func linkDown(_ link: Link, isTicketShared: Bool, now: Instant) {
-        for beacon in beaconTrails[link.id]?.entries ?? []
-        where now.since(beacon.at) < tuning.beaconTrust {
-            plan.hear(link.node, beacon.incarnation, at: beacon.address, now: now)
+        for beacon in beaconHistories[link.id]?.entries ?? []
+        where now.since(beacon.at) < tuning.beaconAgeMax {
+            plan.receiveBeacon(link.node, beacon.incarnation, at: beacon.address, now: now)
         }
         guard isTicketShared, let address = link.origin.dialled,
             now.since(link.since) < tuning.shortLink
@@ -187,7 +188,7 @@ struct Dialler {
         plan.failed(address, DialFailure(.certificateRefused, reason), now: now)
     }
 
-    mutating func remove(_ id: LinkID) { beaconTrails[id] = nil }
+    mutating func remove(_ id: LinkID) { beaconHistories[id] = nil }
 
     // MARK: Sources of addresses
 
@@ -201,7 +202,7 @@ struct Dialler {
     }
 
     mutating func receive(
-        beacon: BeaconTrail.Entry, of node: NodeID, link: LinkID?, ownPort: UInt16,
+        beacon: BeaconHistory.Entry, of node: NodeID, link: LinkID?, ownPort: UInt16,
         _ out: inout Output
     ) -> BeaconResult {
         // Anyone with the mesh's secret could otherwise make this server connect to other services.
@@ -210,21 +211,21 @@ struct Dialler {
             return .ignored
         }
         guard let link else {
-            plan.hear(node, beacon.incarnation, at: beacon.address, now: beacon.at)
+            plan.receiveBeacon(node, beacon.incarnation, at: beacon.address, now: beacon.at)
             return .scheduled
         }
-        let isNew: Bool = beaconTrails[link, default: BeaconTrail()]
-            .note(beacon, limit: limits.beaconsHeard)
+        let isNew: Bool = beaconHistories[link, default: BeaconHistory()]
+            .note(beacon, limit: limits.beaconAddresses)
         return isNew ? .moved : .ignored
     }
 
     mutating func restore(_ node: NodeID, at address: Address?, now: Instant) {
-        if let address { plan.tell(node, at: address, rung: .remembered, now: now) }
+        if let address { plan.add(node, at: address, source: .remembered, now: now) }
     }
 
     mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
         guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }
-        plan.tell(node, at: address, rung: .told, now: now)
+        plan.add(node, at: address, source: .told, now: now)
     }
 
     mutating func receive(
@@ -247,9 +248,9 @@ struct Dialler {
     /// Dials a member for the failure detector, or tells it that the member has no usable address.
     mutating func probe(_ node: NodeID, membership: inout Membership, now: Instant) {
         guard let address = membership.member(node)?.address, isAllowed(gossiped: address) else {
-            return membership.unreachable(node, isHostThere: false, now: now)
+            return membership.dialFailed(node, hostAnswered: false, now: now)
         }
-        plan.reach(node, at: address, now: now)
+        plan.forceDial(node, at: address, now: now)
     }
 
     /// A false address could make every server dial a third party, or leak through a DNS lookup.
@@ -271,9 +272,9 @@ struct Dialler {
         // The enrol key signed these addresses, so `mesh.networks` need not allow them.
         for centre in centres where centre.node != own.node {
             for address in centre.ticket.partition?.addresses ?? [] {
-                plan.tell(centre.node, at: address, rung: .remembered, now: now)
+                plan.add(centre.node, at: address, source: .remembered, now: now)
                 // A replacement has the address of a former member.
-                plan.met(centre.node, at: address)
+                plan.recordNode(centre.node, at: address)
             }
         }
     }

@@ -52,11 +52,11 @@ struct KeepAlive {
     mutating func meter(_ link: Link) { states[link.id]?.liveness.isMetered = link.isMultiplexed }
 
     mutating func receivedMessage(on id: LinkID, now: Instant) {
-        states[id]?.liveness.heard(now: now)
+        states[id]?.liveness.receivedMessage(now: now)
     }
 
     mutating func receivedBytes(on id: LinkID, now: Instant) {
-        states[id]?.liveness.progressed(now: now)
+        states[id]?.liveness.receivedBytes(now: now)
     }
 
     mutating func observe(_ effect: Effect, sender: CommitSender) {
@@ -74,13 +74,15 @@ struct KeepAlive {
         pong number: UInt64, on link: Link, membership: inout Membership, now: Instant,
         _ out: inout Output
     ) {
-        if states[link.id]?.liveness.pong(number, now: now) == false { out.count(.pongUnasked) }
+        if states[link.id]?.liveness.receivedPong(number, now: now) == false {
+            out.count(.pongUnasked)
+        }
         membership.responded(link.node, now: now)
     }
 
     /// Both clocks are in milliseconds since 1970.
     mutating func receive(clock theirs: UInt64, ours: UInt64?, on id: LinkID) {
-        if let ours { states[id]?.liveness.clock(theirs, ours: ours) }
+        if let ours { states[id]?.liveness.receivedClock(theirs, ours: ours) }
     }
 
     /// Discards a peer's clock offset, and measures it again.
@@ -90,10 +92,10 @@ struct KeepAlive {
     }
 
     /// Makes the next ping due at once.
-    mutating func expedite(_ id: LinkID, now: Instant) { states[id]?.liveness.hurry(now: now) }
+    mutating func expedite(_ id: LinkID, now: Instant) { states[id]?.liveness.expedite(now: now) }
 
     func isDue(_ id: LinkID, now: Instant) -> Bool {
-        states[id].map { $0.liveness.isDue(isNear: $0.isSameSite, tuning, now: now) } ?? false
+        states[id].map { $0.liveness.isDue(isSameSite: $0.isSameSite, tuning, now: now) } ?? false
     }
 
     /// Whether the peer leaves a ping unanswered.
@@ -105,14 +107,15 @@ struct KeepAlive {
     ///
     /// - Returns: the number of the ping to send, if one is due.
     mutating func check(
-        _ link: Link, membership: inout Membership, entropy: inout SeededGenerator, now: Instant,
+        _ link: Link, membership: inout Membership, random: inout SeededGenerator, now: Instant,
         _ out: inout Output
     ) -> UInt64? {
-        if let reason = self[link.id]?.verdict(isNear: link.isSameSite, tuning, now: now) {
+        if let reason = self[link.id]?.closeReason(isSameSite: link.isSameSite, tuning, now: now) {
             out.close(link, reason)
             return nil
         }
-        membership.note(link.node, isSilent: isOverdue(link.id, now: now), now: now)
-        return states[link.id]?.liveness.ping(isNear: link.isSameSite, tuning, &entropy, now: now)
+        membership.setSilence(link.node, isSilent: isOverdue(link.id, now: now), now: now)
+        return states[link.id]?.liveness.takeDuePing(
+            isSameSite: link.isSameSite, tuning, &random, now: now)
     }
 }

@@ -91,11 +91,11 @@ struct LinkTable {
         let isSameDirection: Bool = (old.origin.dialled == nil) == (origin.dialled == nil)
         let isDialledByLower: Bool = (own.node < old.node) == (origin.dialled != nil)
         guard isSameDirection || isDialledByLower else {
-            out.reject(id, peer: old.certificate, .twin)
+            out.reject(id, peer: old.certificate, .duplicate)
             return .rejected
         }
         _ = remove(old.id)
-        out.reject(old.id, peer: old.certificate, .twin)
+        out.reject(old.id, peer: old.certificate, .duplicate)
         return .replaces(old.id)
     }
 

@@ -44,13 +44,13 @@ struct Liveness {
         nextPing = now
     }
 
-    mutating func heard(now: Instant) {
-        progressed(now: now)
+    mutating func receivedMessage(now: Instant) {
+        receivedBytes(now: now)
         lastMessage = now
     }
 
     /// Bytes came from the peer. Pings continue: a version 1 sender has no other sign of life.
-    mutating func progressed(now: Instant) {
+    mutating func receivedBytes(now: Instant) {
         if !hasSent { keepAlive?.survived(idle: now.since(lastHeard)) }
         (lastHeard, hasSent) = (now, false)
         recordsSentWhenHeard = recordsSent
@@ -65,13 +65,13 @@ struct Liveness {
     }
 
     /// A timeout that lets TCP retransmit one segment about four times, backing off each time.
-    func timeout(atLeast least: Duration) -> Duration {
+    func timeout(atLeast minimum: Duration) -> Duration {
         let typical = samples.isEmpty ? estimate : samples.sorted()[(samples.count - 1) / 2]
-        return max(least, min(typical * 40, .seconds(120)))
+        return max(minimum, min(typical * 40, .seconds(120)))
     }
 
     /// Makes a ping due at once, because the peer may be unreachable.
-    mutating func hurry(now: Instant) {
+    mutating func expedite(now: Instant) {
         nextPing = now
         lastPing = nil
     }
@@ -83,16 +83,16 @@ struct Liveness {
     ///
     /// Peers of the same site are probed by datagrams about once a second. Their links may
     /// therefore be silent for longer, but must respond to a ping sooner.
-    func verdict(isNear: Bool, _ tuning: EngineTuning, now: Instant) -> CloseReason? {
+    func closeReason(isSameSite: Bool, _ tuning: EngineTuning, now: Instant) -> CloseReason? {
         let silence = isMetered ? tuning.meteredSilenceMax : tuning.silenceMax
         if now.since(lastHeard)
-            > timeout(atLeast: silence * (isNear ? tuning.nearFactor : 1))
+            > timeout(atLeast: silence * (isSameSite ? tuning.sameSiteFactor : 1))
         {
             return .silence
         }
         guard let unanswered, lastHeard < unanswered.at else { return nil }
         let wait = now.since(unanswered.at)
-        if isNear, wait > tuning.nearPatience { return .endGone }
+        if isSameSite, wait > tuning.sameSiteTimeout { return .halfOpen }
         // A NAT that has forgotten the connection may drop its packets without a reset.
         if keepAlive != nil, wait > timeout(atLeast: tuning.silenceMax) { return .silence }
         return nil
@@ -101,13 +101,13 @@ struct Liveness {
     /// Whether a pong is later than network delay explains.
     func isOverdue(_ tuning: EngineTuning, now: Instant) -> Bool {
         guard let unanswered, lastHeard < unanswered.at else { return false }
-        return now.since(unanswered.at) > max(tuning.answerPatience, (roundTrip ?? estimate) * 4)
+        return now.since(unanswered.at) > max(tuning.pongTimeout, (roundTrip ?? estimate) * 4)
     }
 
     /// Whether a ping is due or the link has timed out.
-    func isDue(isNear: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
+    func isDue(isSameSite: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
         nextPing <= now || needsConfirmation(now: now)
-            || verdict(isNear: isNear, tuning, now: now) != nil
+            || closeReason(isSameSite: isSameSite, tuning, now: now) != nil
     }
 
     /// The end that asked for metering needs no such ping, because the centre confirms its records.
@@ -120,22 +120,22 @@ struct Liveness {
     ///
     /// Any message shows that the peer is alive, so an active peer is pinged only occasionally, to
     /// measure the round trip.
-    mutating func ping(
-        isNear: Bool, _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
+    mutating func takeDuePing(
+        isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
     ) -> UInt64? {
         guard nextPing <= now || needsConfirmation(now: now) else { return nil }
         // The link is reliable, so a second ping would only restart the timeout.
         if let unanswered, lastHeard < unanswered.at { return nil }
-        if needsConfirmation(now: now) { hurry(now: now) }
-        let pause = pause(isNear: isNear, tuning, &entropy)
+        if needsConfirmation(now: now) { expedite(now: now) }
+        let pause = pause(isSameSite: isSameSite, tuning, &random)
         // The first sample competes with the catch-up after an outage, so a second follows soon.
-        if let lastPing, isNear || samples.count != 1, now.since(lastMessage) < pause,
+        if let lastPing, isSameSite || samples.count != 1, now.since(lastMessage) < pause,
             now.since(lastPing) < pause * tuning.roundTripFactor
         {
             nextPing = lastMessage.advanced(by: pause)
             return nil
         }
-        let number = entropy.next()
+        let number = random.next()
         pings = pings.suffix(15) + [(number, now)]
         lastPing = now
         nextPing = now.advanced(by: pause)
@@ -143,17 +143,17 @@ struct Liveness {
     }
 
     private func pause(
-        isNear: Bool, _ tuning: EngineTuning, _ entropy: inout SeededGenerator
+        isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator
     ) -> Duration {
         // Jitter would make a NAT timeout near the interval look like occasional outages.
         if let keepAlive, !samples.isEmpty { return keepAlive.current }
         let interval =
             isMetered && !samples.isEmpty ? tuning.meteredPingInterval : tuning.pingInterval
-        return entropy.jittered(interval * (isNear ? tuning.nearFactor : 1), by: 0.2)
+        return random.jittered(interval * (isSameSite ? tuning.sameSiteFactor : 1), by: 0.2)
     }
 
     /// - Returns: false if the pong matches no outstanding ping.
-    mutating func pong(_ number: UInt64, now: Instant) -> Bool {
+    mutating func receivedPong(_ number: UInt64, now: Instant) -> Bool {
         guard let index = pings.firstIndex(where: { $0.number == number }) else { return false }
         samples = samples.suffix(2) + [now.since(pings[index].at)]
         pings.removeFirst(index + 1)
@@ -161,14 +161,14 @@ struct Liveness {
     }
 
     /// Updates the clock offset. Both times are in milliseconds since 1970.
-    mutating func clock(_ theirs: UInt64, ours: UInt64) {
+    mutating func receivedClock(_ theirs: UInt64, ours: UInt64) {
         clockOffset = Self.difference(theirs, ours) + (samples.last ?? .zero) / 2
     }
 
     /// Clamps the difference to a century, because a peer can send any value.
-    private static func difference(_ one: UInt64, _ other: UInt64) -> Duration {
-        let most: UInt64 = 3_155_760_000_000
-        let gap = min(one > other ? one - other : other - one, most)
-        return .milliseconds(one > other ? Int64(gap) : -Int64(gap))
+    private static func difference(_ lhs: UInt64, _ rhs: UInt64) -> Duration {
+        let century: UInt64 = 3_155_760_000_000
+        let gap = min(lhs > rhs ? lhs - rhs : rhs - lhs, century)
+        return .milliseconds(lhs > rhs ? Int64(gap) : -Int64(gap))
     }
 }

@@ -17,7 +17,7 @@ extension LinkMachine.Peer {
     /// Whether a scope's records may be exchanged with this peer.
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)
-            && (canPurge || !scope.isOfMesh
+            && (canPurge || !scope.isBuiltIn
                 || !Self.laterNamespaces.contains(scope.namespace))
     }
 }

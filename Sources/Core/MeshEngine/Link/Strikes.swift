@@ -4,11 +4,11 @@ internal import MeshCore
 
 /// Counts a peer's messages with invalid signatures, in a sliding window of one minute.
 struct Strikes {
-    private var at: [Instant] = []
+    private var times: [Instant] = []
 
     /// Records one such message, and returns the count within the window.
     mutating func add(now: Instant) -> Int {
-        at = at.filter { now.since($0) < .seconds(60) } + [now]
-        return at.count
+        times = times.filter { now.since($0) < .seconds(60) } + [now]
+        return times.count
     }
 }

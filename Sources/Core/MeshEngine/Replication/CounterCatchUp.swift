@@ -117,11 +117,11 @@ struct CounterCatchUp {
     private mutating func relay(_ centre: CounterComparison, _ out: inout Output) {
         let confirmed: Set<Scope?> = centre.confirmed
         // Scopes beyond the limit wait for the report that covers all.
-        let some = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
+        let listed = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
         for (id, reported) in behind.sorted(by: { $0.key < $1.key })
         where !reported.contains(nil) && !confirmed.isSubset(of: reported) {
             behind[id] = reported.union(confirmed)
-            out.send(.centreConfirmed(confirmed.contains(nil) ? nil : some), to: id)
+            out.send(.centreConfirmed(confirmed.contains(nil) ? nil : listed), to: id)
         }
     }
 
@@ -132,7 +132,7 @@ struct CounterCatchUp {
         let own: Certificate = routes.links.own
         // A newcomer has sold nothing, and the servers of a large site do not all link.
         let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
-        let excused: [NodeID] = directory.releasedAndAway + [own.node]
+        let excused: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
             !needsAll
                 || directory.members.allSatisfy({ excused.contains($0.node) || confirms($0.node) })

@@ -43,7 +43,7 @@ struct CounterEvidence {
 
     mutating func abandon(_ id: LinkID) { rounds[id] = nil }
 
-    mutating func compared(_ result: ComparisonResult, on id: LinkID) {
+    mutating func compared(_ result: SyncTurnResult, on id: LinkID) {
         guard case .outcome(let outcome) = result else { return abandon(id) }
         rounds[id]?.sent += outcome.streams.prefix(Self.logsMax).compactMap(\.scope)
         guard let node = rounds[id]?.node, var comparison = outcome.counters else { return }
@@ -57,8 +57,8 @@ struct CounterEvidence {
         // A peer that is sending a file may defer other logs beyond the end of the round.
         if count >= Self.logsMax || message.hasFileChunk { return abandon(id) }
         rounds[id]?.received.insert(message.log)
-        let isStored: Bool = outcome.refusal == nil && outcome.waits == nil && !outcome.hasGap
-        if !isStored || outcome.isFork || message.author.life.isSeal {
+        let isStored: Bool = outcome.refusal == nil && outcome.waitsFor == nil && !outcome.hasGap
+        if !isStored || outcome.isFork || message.author.generation.isSummary {
             rounds[id]?.incomplete.insert(message.scope)
         }
     }

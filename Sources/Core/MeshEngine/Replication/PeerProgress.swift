@@ -7,25 +7,25 @@ internal import MeshTrust
 
 /// Tracks how far behind each peer is that was ever linked, and when it was last proven in sync.
 struct PeerProgress {
-    private var exchanges: [NodeID: Exchange] = [:]
+    private var states: [NodeID: PeerSyncState] = [:]
     private var totals: ScopeTotals = ScopeTotals()
 
-    var all: [NodeID: Exchange] { exchanges.mapValues { $0.counted(by: totals) } }
+    var all: [NodeID: PeerSyncState] { states.mapValues { $0.counted(by: totals) } }
 
-    subscript(node: NodeID) -> Exchange? { exchanges[node]?.counted(by: totals) }
+    subscript(node: NodeID) -> PeerSyncState? { states[node]?.counted(by: totals) }
 
-    func lastInSync(_ node: NodeID) -> Instant? { exchanges[node]?.inStep }
+    func lastInSync(_ node: NodeID) -> Instant? { states[node]?.lastInSync }
 
     mutating func linkUp(_ peer: LinkMachine.Peer) {
-        exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
-        exchanges[peer.certificate.node]?.began(at: totals)
+        states[peer.certificate.node, default: PeerSyncState(peer)].version = peer.version
+        states[peer.certificate.node]?.linkUp(at: totals)
     }
 
     mutating func linkDown(_ node: NodeID, unconfirmed: UInt64, now: Instant) {
-        exchanges[node]?.ended(at: totals, unconfirmed: unconfirmed, now: now)
+        states[node]?.linkDown(at: totals, unconfirmed: unconfirmed, now: now)
     }
 
-    mutating func beginRound(with node: NodeID) { exchanges[node]?.beginRound() }
+    mutating func beginRound(with node: NodeID) { states[node]?.beginRound() }
 
     /// Counts records that are new here, and that every unlinked peer therefore lacks.
     mutating func count(_ message: CommitsMessage, _ out: inout Output) {
@@ -33,26 +33,28 @@ struct PeerProgress {
     }
 
     mutating func missed(_ message: CommitsMessage, by node: NodeID) {
-        exchanges[node]?.missed(message.userRecordCount)
+        states[node]?.missed(message.userRecordCount)
     }
 
     mutating func sent(_ message: CommitsMessage, to node: NodeID) {
-        exchanges[node]?.sent(message.userRecordCount)
+        states[node]?.sent(message.userRecordCount)
     }
 
     mutating func compared(
         _ node: NodeID, _ outcome: SyncSession.Outcome, as role: SyncSession.Role
     ) {
-        exchanges[node]?.compared(outcome, as: role)
+        states[node]?.compared(outcome, as: role)
     }
 
-    mutating func endRound(with node: NodeID) { exchanges[node]?.isPartial = false }
+    mutating func endRound(with node: NodeID) { states[node]?.isPartial = false }
 
-    mutating func provenInSync(_ node: NodeID, now: Instant) { exchanges[node]?.agreed(now: now) }
+    mutating func provenInSync(_ node: NodeID, now: Instant) {
+        states[node]?.provenInSync(now: now)
+    }
 
     mutating func regroup(by fleet: FleetState) {
-        for (node, exchange) in exchanges {
-            exchanges[node]?.certificate = fleet.current(exchange.certificate)
+        for (node, state) in states {
+            states[node]?.certificate = fleet.current(state.certificate)
         }
     }
 }

@@ -19,7 +19,7 @@ package struct PeerStatus: Sendable {
     /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
     package let clockOffset: Duration?
     /// The results of anti-entropy on this link and earlier ones.
-    package let exchange: Exchange
+    package let syncState: PeerSyncState
     /// How fast it stores the current backlog.
     package let transferRate: TransferRate
     /// User records that were sent since it was last heard.
@@ -33,7 +33,7 @@ extension PeerStatus {
             certificate: link.certificate, version: link.peer.version,
             wireVersion: link.peer.wireVersion, origin: link.origin, since: link.since,
             roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
-            exchange: replicator.progress[link.node] ?? Exchange(link.peer),
+            syncState: replicator.progress[link.node] ?? PeerSyncState(link.peer),
             transferRate: replicator.sender.transferRate(link.id),
             recordsUnanswered: liveness?.recordsUnanswered ?? 0,
             recordsInFlight: replicator.sender.recordsInFlight(link.id))

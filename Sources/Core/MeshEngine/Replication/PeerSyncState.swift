@@ -6,18 +6,18 @@ internal import MeshReplication
 package import MeshTrust
 
 /// How many records a peer lacks, as found by anti-entropy and updated between rounds.
-package struct Exchange: Sendable, Equatable {
+package struct PeerSyncState: Sendable, Equatable {
     package internal(set) var certificate: Certificate
-    package private(set) var inStep: Instant?
+    package private(set) var lastInSync: Instant?
     /// The records that the last round found missing and that have not been sent since; nil if
     /// there is no count yet.
-    package private(set) var lacked: UInt64?
+    package private(set) var missing: UInt64?
     /// The records for the peer that arrived here while it had no link. `counted(by:)` sets this.
-    package private(set) var since: UInt64 = 0
+    package private(set) var missedUnlinked: UInt64 = 0
     /// The totals when its last link ended; nil while it is linked.
-    private var mark: ScopeTotals.Mark?
+    private var snapshot: ScopeTotals.Snapshot?
     /// The records that it missed in earlier disconnections, until a round counts them.
-    private var before: UInt64 = 0
+    private var missedEarlier: UInt64 = 0
     private var endedAt: Instant?
     /// Whether a turn of the current round has replaced the count of earlier rounds.
     private var isRoundCounted: Bool = false
@@ -31,11 +31,11 @@ package struct Exchange: Sendable, Equatable {
         version = peer.version
     }
 
-    mutating func agreed(now: Instant) {
-        inStep = now
-        lacked = 0
+    mutating func provenInSync(now: Instant) {
+        lastInSync = now
+        missing = 0
         isPartial = false
-        before = 0
+        missedEarlier = 0
     }
 
     mutating func beginRound() { isRoundCounted = false }
@@ -46,30 +46,30 @@ package struct Exchange: Sendable, Equatable {
         guard outcome.theyLack > 0 || isLast else { return }
         // A window omits scopes, and a responder does not mention the logs that it has paused.
         let isKnown: Bool =
-            outcome.theyLack > 0 || role == .responder || (lacked == 0 && before == 0)
-        if !isRoundCounted { lacked = isKnown && outcome.windows == 1 ? 0 : nil }
+            outcome.theyLack > 0 || role == .responder || (missing == 0 && missedEarlier == 0)
+        if !isRoundCounted { missing = isKnown && outcome.windows == 1 ? 0 : nil }
         isRoundCounted = true
         isPartial = !isLast
-        before = 0
+        missedEarlier = 0
         missed(outcome.theyLack)
     }
 
-    mutating func sent(_ count: UInt64) { lacked = lacked.map { $0 - min($0, count) } }
+    mutating func sent(_ count: UInt64) { missing = missing.map { $0 - min($0, count) } }
 
     /// Adds records that the peer has not received. A later round delivers them.
     mutating func missed(_ count: UInt64) {
-        guard let known = lacked else { return }
+        guard let known = missing else { return }
         let (sum, overflow) = known.addingReportingOverflow(count)
-        lacked = overflow ? .max : sum
+        missing = overflow ? .max : sum
     }
 
-    mutating func began(at totals: ScopeTotals) {
-        before = counted(by: totals).since
-        mark = nil
+    mutating func linkUp(at totals: ScopeTotals) {
+        missedEarlier = counted(by: totals).missedUnlinked
+        snapshot = nil
     }
 
-    mutating func ended(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
-        mark = totals.mark(for: certificate)
+    mutating func linkDown(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
+        snapshot = totals.snapshot(for: certificate)
         endedAt = now
         missed(unconfirmed)
     }
@@ -80,19 +80,19 @@ package struct Exchange: Sendable, Equatable {
     }
 
     /// Returns a copy in which `missedUnlinked` is up to date.
-    func counted(by totals: ScopeTotals) -> Exchange {
-        var exchange = self
-        let count = mark.map { totals.count(since: $0, for: certificate) } ?? 0
-        let (sum, overflow) = before.addingReportingOverflow(count)
-        exchange.since = overflow ? .max : sum
-        return exchange
+    func counted(by totals: ScopeTotals) -> PeerSyncState {
+        var updated = self
+        let count = snapshot.map { totals.count(since: $0, for: certificate) } ?? 0
+        let (sum, overflow) = missedEarlier.addingReportingOverflow(count)
+        updated.missedUnlinked = overflow ? .max : sum
+        return updated
     }
 
     /// The total number of records that the peer lacks; nil without a complete count.
     package var behind: UInt64? {
         if isPartial { return nil }
-        return lacked.map { lacked in
-            let (sum, overflow) = lacked.addingReportingOverflow(since)
+        return missing.map { missing in
+            let (sum, overflow) = missing.addingReportingOverflow(missedUnlinked)
             return overflow ? .max : sum
         }
     }
@@ -106,10 +106,10 @@ struct ScopeTotals: Equatable {
     static let scopesMax = 16_384
 
     /// The totals at one moment, for the scopes that one peer may read.
-    struct Mark: Equatable {
+    struct Snapshot: Equatable {
         fileprivate let totals: [Scope: UInt64]
         /// The length of `scopes` at that moment. Later scopes are counted from zero.
-        fileprivate let scopes: Int
+        fileprivate let scopeCount: Int
     }
 
     private var totals: [Scope: UInt64] = [:]
@@ -127,20 +127,20 @@ struct ScopeTotals: Equatable {
         return true
     }
 
-    func mark(for certificate: Certificate) -> Mark {
-        Mark(
-            totals: totals.filter { certificate.allows(.read, $0.key) }, scopes: scopes.count)
+    func snapshot(for certificate: Certificate) -> Snapshot {
+        Snapshot(
+            totals: totals.filter { certificate.allows(.read, $0.key) }, scopeCount: scopes.count)
     }
 
     /// The number of records since the snapshot that the peer may read.
-    func count(since mark: Mark, for certificate: Certificate) -> UInt64 {
+    func count(since snapshot: Snapshot, for certificate: Certificate) -> UInt64 {
         var count: UInt64 = 0
         func add(_ more: UInt64) {
             let (sum, overflow) = count.addingReportingOverflow(more)
             count = overflow ? .max : sum
         }
-        for (scope, known) in mark.totals { add((totals[scope] ?? known) - known) }
-        for scope in scopes.dropFirst(mark.scopes) where certificate.allows(.read, scope) {
+        for (scope, known) in snapshot.totals { add((totals[scope] ?? known) - known) }
+        for scope in scopes.dropFirst(snapshot.scopeCount) where certificate.allows(.read, scope) {
             add(totals[scope] ?? 0)
         }
         return count

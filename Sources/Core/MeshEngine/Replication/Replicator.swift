@@ -33,7 +33,7 @@ struct Replicator {
         antiEntropy = AntiEntropy(limits: limits, tuning: tuning)
         sender = CommitSender(limits: limits)
         receiver = CommitReceiver(limits: limits, tuning: tuning)
-        storeBackOff = StoreBackOff(limit: limits.logsHeld)
+        storeBackOff = StoreBackOff(limit: limits.logsPaused)
         losers = ForkLosers(limits: limits, tuning: tuning)
     }
 
@@ -182,14 +182,16 @@ struct Replicator {
         now: Instant, _ out: inout Output
     ) {
         evidence.received(message, outcome: outcome, on: id)
-        if outcome.isNews { antiEntropy.receivedNews(on: id) }
+        if outcome.madeProgress { antiEntropy.receivedNewRecords(on: id) }
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
             antiEntropy.pauseDescent(into: message.scope, on: id, now: now)
         }
         if outcome.hasAdvanced {
             resume(after: .log(message.log, frontier: outcome.frontier), &out)
         }
-        if outcome.isNews, message.scope == NamespacePolicy.scope { resume(after: .policy, &out) }
+        if outcome.madeProgress, message.scope == NamespacePolicy.scope {
+            resume(after: .policy, &out)
+        }
         if outcome.needsBackfill, let author = links.link(to: message.author.node) {
             antiEntropy.requestRound(author.id)
         }
@@ -205,7 +207,7 @@ struct Replicator {
     ) -> Bool {
         let message: CommitsMessage = ticket.message
         if let end = outcome.provenTo { resume(after: .headers(message.log, through: end), &out) }
-        if message.author.life.isSeal, outcome.isNews || outcome.isFork {
+        if message.author.generation.isSummary, outcome.madeProgress || outcome.isFork {
             resume(after: .lineageSummary(message.log), &out)
         }
         guard
@@ -214,19 +216,21 @@ struct Replicator {
         else { return false }
         let link: Link? = links[id]
         if outcome.isFork { out.emit(.note(.fork, id)) }
-        if outcome.isNews, outcome.frontier >= message.through {
+        if outcome.madeProgress, outcome.frontier >= message.through {
             let source = Broadcast.Source(id: id, site: link?.site, authorSite: outcome.authorSite)
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
-        if outcome.isNews { storeBackOff.stored(message.log) }
+        if outcome.madeProgress { storeBackOff.stored(message.log) }
         if outcome.isStoreFailure, !storeBackOff.hold(message.log, from: id, now: now) {
             out.count(.logsHeldOverLimit)
         }
-        guard outcome.refusal == nil, outcome.waits == nil else { return true }
+        guard outcome.refusal == nil, outcome.waitsFor == nil else { return true }
         if outcome.hasGap {
             out.count(.commitsGap)
             // A log in back-off is requested when that ends.
-            if !receiver.waits.holds(message.log, now: now), !storeBackOff.holds(message.log) {
+            if !receiver.pausedLogs.isPaused(message.log, now: now),
+                !storeBackOff.holds(message.log)
+            {
                 antiEntropy.requestRound(id)
             }
         } else {
@@ -262,7 +266,7 @@ struct Replicator {
         on link: Link, answering turn: SyncTurn?, links: LinkTable, now: Instant,
         _ out: inout Output
     ) {
-        let skipped: Set<LogName> = receiver.waits.held(now: now).union(storeBackOff.logs)
+        let skipped: Set<LogName> = receiver.pausedLogs.paused(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
         evidence.begin(on: link, skipping: skipped)
         antiEntropy.begin(
@@ -272,7 +276,7 @@ struct Replicator {
 
     /// Records what the store found in one turn, and returns whether both ends are proven in sync.
     mutating func evaluate(
-        _ result: ComparisonResult, of session: SyncSession, on link: Link, now: Instant
+        _ result: SyncTurnResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
         evidence.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
@@ -288,7 +292,7 @@ struct Replicator {
 
     /// Queues the commits that the peer lacks, and takes the round one turn further.
     mutating func advanceRound(
-        _ result: ComparisonResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
         _ out: inout Output
     ) -> AntiEntropy.Action? {
         if let outcome = result.findings(in: session) {
@@ -309,9 +313,9 @@ struct Replicator {
         return antiEntropy.finishRound(on: id, &out)
     }
 
-    mutating func scheduleNextRound(on link: Link, entropy: inout SeededGenerator, now: Instant) {
+    mutating func scheduleNextRound(on link: Link, random: inout SeededGenerator, now: Instant) {
         let isInSync: Bool = progress.lastInSync(link.node) == now
-        antiEntropy.schedule(on: link, isInSync: isInSync, entropy: &entropy, now: now)
+        antiEntropy.schedule(on: link, isInSync: isInSync, random: &random, now: now)
     }
 
     /// Applies fleet changes to the links, and requests rounds where other scopes may be shared.
@@ -451,12 +455,12 @@ struct Replicator {
 }
 
 extension IngestOutcome {
-    var isNews: Bool { stored > 0 || hasAdvanced }
+    var madeProgress: Bool { stored > 0 || hasAdvanced }
     var isForged: Bool { refusal == .badSignature || refusal == .malformed }
     var isStoreFailure: Bool { refusal == .unavailable }
 }
 
-extension ComparisonResult {
+extension SyncTurnResult {
     /// Returns nil if the turn failed, or was the initiator's first, which compares nothing.
     fileprivate func findings(in session: SyncSession) -> SyncSession.Outcome? {
         guard case .outcome(let outcome) = self, session.role == .responder || session.turns > 0

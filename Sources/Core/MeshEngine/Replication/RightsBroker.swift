@@ -29,20 +29,22 @@ struct RightsBroker {
     private var search: RightsSearch = RightsSearch()
     /// The number of each peer's requests that are delayed, or that the store has yet to decide.
     private var openRequests: [LinkID: Int] = [:]
-    private var delayed: [(until: Instant, link: LinkID, wish: RightsWish)] = []
+    private var delayed: [(until: Instant, link: LinkID, wish: RightsRequest)] = []
     /// The writes that wait until this server may use its own rights.
-    private var parked: [RightsSearch.Want] = []
+    private var parked: [RightsSearch.WaitingWrite] = []
     private var routed: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]
     private var lastNumber: UInt64 = 0
 
     init(own: Certificate, limits: EngineLimits) {
         holders = RightsHolders(own: own)
-        requestsMax = limits.rightsWanted
+        requestsMax = limits.rightsRequests
     }
 
     /// Whether an operator has declared a server to be switched off, and it is still away.
-    func isReleased(_ node: NodeID) -> Bool { holders.directory.releasedAndAway.contains(node) }
+    func isReleased(_ node: NodeID) -> Bool {
+        holders.directory.releasedAndUnreachable.contains(node)
+    }
 
     mutating func remove(_ id: LinkID) {
         (openRequests[id], routedCounts[id]) = (nil, nil)
@@ -52,22 +54,22 @@ struct RightsBroker {
     // MARK: This server's requests
 
     mutating func seek(
-        _ want: RightsSearch.Want, routes: RightsRoutes, now: Instant, _ out: inout Output
+        _ write: RightsSearch.WaitingWrite, routes: RightsRoutes, now: Instant, _ out: inout Output
     ) {
-        if mustWait(want) {
-            guard parked.count < RightsSearch.wantsMax else {
-                return out.emit(.rightsSought(want.number, from: nil))
+        if mustWait(write) {
+            guard parked.count < RightsSearch.waitingMax else {
+                return out.emit(.rightsSought(write.number, from: nil))
             }
-            return parked.append(want)
+            return parked.append(write)
         }
-        let effects = search.seek(want, now: now) { [holders] in
+        let effects = search.seek(write, now: now) { [holders] in
             routes.distance(to: holders.node(named: $0))
         }
         perform(effects, routes: routes, &out)
     }
 
-    private func mustWait(_ want: RightsSearch.Want) -> Bool {
-        holders.directory.isSuspended || holders.directory.isCatchingUp(on: want.message.scope)
+    private func mustWait(_ write: RightsSearch.WaitingWrite) -> Bool {
+        holders.directory.isSuspended || holders.directory.isCatchingUp(on: write.message.scope)
     }
 
     mutating func tick(routes: RightsRoutes, now: Instant, _ out: inout Output) {
@@ -75,14 +77,16 @@ struct RightsBroker {
             routes.distance(to: holders.node(named: $0))
         }
         perform(effects, routes: routes, &out)
-        let due: [RightsSearch.Want] = parked.filter { !mustWait($0) || $0.isOver(now) }
-        parked = parked.filter { mustWait($0) && !$0.isOver(now) }
-        for want in due {
+        let due: [RightsSearch.WaitingWrite] = parked.filter { !mustWait($0) || $0.isExpired(now) }
+        parked = parked.filter { mustWait($0) && !$0.isExpired(now) }
+        for write in due {
             let own = CounterRights.Holder(
-                name: CounterCell.Transfer.name(of: routes.links.own.node), amount: 0)
-            out.emit(.rightsSought(want.number, from: mustWait(want) ? nil : own))
+                shortID: CounterCell.Transfer.shortID(of: routes.links.own.node), amount: 0)
+            out.emit(.rightsSought(write.number, from: mustWait(write) ? nil : own))
         }
-        for one in delayed where one.until <= now { out.emit(.transfer(one.link, one.wish)) }
+        for entry in delayed where entry.until <= now {
+            out.emit(.transfer(entry.link, entry.wish))
+        }
         delayed.removeAll { $0.until <= now }
         for (id, arrival) in routed where now.since(arrival.at) >= Self.routedPeriod {
             routed[id] = nil
@@ -91,13 +95,14 @@ struct RightsBroker {
     }
 
     /// Wakes the writes whose counters have new cells, which may hold the transfer.
-    mutating func storedNews(in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output)
-    {
+    mutating func storedRecords(
+        in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output
+    ) {
         guard search.isWaiting(in: message.scope) else { return }
         // The store has decoded these records already.
         let keys: [RecordKey] = message.commits.flatMap(\.records)
             .compactMap { try? Record(decoding: $0).key }
-        let effects = search.came(Set(keys), from: message.author.node, in: message.scope)
+        let effects = search.cellsArrived(Set(keys), from: message.author.node, in: message.scope)
         perform(effects, routes: routes, &out)
     }
 
@@ -106,8 +111,8 @@ struct RightsBroker {
     ) {
         for effect in effects {
             switch effect {
-            case .answer(let number, let holder): out.emit(.rightsSought(number, from: holder))
-            case .ask(let name, let message):
+            case .complete(let number, let holder): out.emit(.rightsSought(number, from: holder))
+            case .request(let name, let message):
                 let holder: NodeID? = holders.node(named: name)
                 if let link = holder.flatMap(routes.links.link) {
                     out.send(.rights(message.encoded), to: link.id)
@@ -139,7 +144,7 @@ struct RightsBroker {
         do { message = try RightsMessage(decoding: bytes) } catch { throw .malformed(error) }
         guard link.peer.replicates(message.scope), own.allows(.read, message.scope)
         else { return out.count(.rightsRefused) }
-        accept(RightsWish(message, for: link.node), on: link.id, own: own.node, now: now, &out)
+        accept(RightsRequest(message, for: link.node), on: link.id, own: own.node, now: now, &out)
     }
 
     mutating func receive(
@@ -164,25 +169,25 @@ struct RightsBroker {
         routed[id] = (now, link.id)
         routedCounts[link.id, default: 0] += 1
         let holder: UInt64 = holders.directory.succession(in: scope).holder(of: request.holder)
-        if holder == CounterCell.Transfer.name(of: own.node) {
-            let wish = RightsWish(request.message, for: request.receiver, via: link.node)
-            return accept(wish, on: link.id, own: own.node, now: now, &out)
+        if holder == CounterCell.Transfer.shortID(of: own.node) {
+            let transfer = RightsRequest(request.message, for: request.receiver, via: link.node)
+            return accept(transfer, on: link.id, own: own.node, now: now, &out)
         }
         request.hops += 1
         Self.send(request, on: routes.nextHops(to: holders.node(named: holder), from: link), &out)
     }
 
     private mutating func accept(
-        _ wish: RightsWish, on link: LinkID, own: NodeID, now: Instant, _ out: inout Output
+        _ transfer: RightsRequest, on link: LinkID, own: NodeID, now: Instant, _ out: inout Output
     ) {
         guard openRequests[link, default: 0] < requestsMax else {
             return out.count(.rightsOverLimit)
         }
         openRequests[link, default: 0] += 1
-        if own < wish.receiver, search.competes(with: wish.message) {
-            delayed.append((now.advanced(by: Self.precedence), link, wish))
+        if own < transfer.receiver, search.competes(with: transfer.message) {
+            delayed.append((now.advanced(by: Self.precedence), link, transfer))
         } else {
-            out.emit(.transfer(link, wish))
+            out.emit(.transfer(link, transfer))
         }
     }
 

@@ -37,7 +37,7 @@ struct RightsHolders {
         _ out: inout Output
     ) {
         guard let member = membership.member(node) else { return }
-        nodes[CounterCell.Transfer.name(of: node)] = node
+        nodes[CounterCell.Transfer.shortID(of: node)] = node
         sites[member.site, default: []].insert(node)
         refresh(member.site, membership: membership, names: names, &out)
         guard member.isCentral, partitions != directory.partitions else { return }
@@ -93,11 +93,11 @@ struct RightsHolders {
         }
         // Only the successor is sure to have all claims. Other servers end a release on its behalf,
         // because its version may not support releases.
-        func hasHeirsClaims() -> Bool {
-            guard let heir = directory.heir, heir.node != own.node else { return true }
-            return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
+        func hasSuccessorsClaims() -> Bool {
+            guard let successor = directory.heir, successor.node != own.node else { return true }
+            return successor.state == .alive && links.link(to: successor.node).map(isInSync) == true
         }
-        for node in directory.released.sorted() where hasHeirsClaims() {
+        for node in directory.released.sorted() where hasSuccessorsClaims() {
             if let link = links.link(to: node), isInSync(link) {
                 out.request(.endRightsRelease(node))
             }

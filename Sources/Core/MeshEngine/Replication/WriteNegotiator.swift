@@ -24,7 +24,7 @@ struct WriteNegotiator {
     ) {
         let links: LinkTable = routes.links
         switch input {
-        case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
+        case .seekRights(let write): rights.seek(write, routes: routes, now: now, &out)
         case .rightsChanged(let update):
             rights.holders.apply(update)
             if case .restored = update { catchUp.wasRestored = true }
@@ -64,9 +64,10 @@ struct WriteNegotiator {
         }
     }
 
-    mutating func storedNews(in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output)
-    {
-        rights.storedNews(in: message, routes: routes, &out)
+    mutating func storedRecords(
+        in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output
+    ) {
+        rights.storedRecords(in: message, routes: routes, &out)
     }
 
     mutating func memberChanged(

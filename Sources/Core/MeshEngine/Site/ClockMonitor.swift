@@ -12,8 +12,8 @@ struct ClockMonitor {
     func reading(now: Instant) -> ClockReading? {
         host.wall(now: now).map {
             ClockReading(
-                wall: $0, at: now, standing: host.verdict.standing,
-                isJudgedByCentre: host.verdict.source != nil)
+                wall: $0, at: now, status: host.verdict.status,
+                isCheckedByCentre: host.verdict.source != nil)
         }
     }
 
@@ -23,7 +23,7 @@ struct ClockMonitor {
         wall: UInt64, links: LinkTable, keepAlive: inout KeepAlive, now: Instant,
         _ out: inout Output
     ) {
-        guard host.shows(wall, now: now) else { return }
+        guard host.update(wall, now: now) else { return }
         for link in links.sorted {
             keepAlive.remeasureClock(on: link.id, now: now)
             sendTime(to: link, now: now, &out)
@@ -40,7 +40,7 @@ struct ClockMonitor {
                 ClockVerdict.Witness(offset: $0, site: link.site, rank: Self.rank(link, membership))
             }
         }
-        if let correction = host.judge(witnesses.map(\.offset)) {
+        if let correction = host.updateCorrection(witnesses.map(\.offset)) {
             out.emit(.correctClock(by: correction))
         }
         let isCentral: Bool = links.own.ticket.isCentral

@@ -3,7 +3,7 @@
 package import MeshCore
 
 /// What the peers' clocks say about this host's. An offset is positive if the peers are ahead.
-package enum ClockStanding: Equatable, Sendable {
+package enum ClockStatus: Equatable, Sendable {
     /// The server has just started or its clock was set, and peers may still answer.
     case unchecked
     /// No peer has answered.
@@ -19,9 +19,9 @@ package struct ClockReading: Sendable {
     /// Milliseconds since 1970, uncorrected.
     package let wall: UInt64
     package let at: Instant
-    package let standing: ClockStanding
+    package let status: ClockStatus
     /// Whether the centre's time, direct or relayed, decided the status.
-    package let isJudgedByCentre: Bool
+    package let isCheckedByCentre: Bool
 }
 
 /// Ranks clocks as NTP ranks strata: central servers first, then the site servers that are linked
@@ -41,13 +41,13 @@ struct ClockVerdict {
         let rank: Rank
     }
 
-    private(set) var standing = ClockStanding.unchecked
+    private(set) var status = ClockStatus.unchecked
     /// The rank of the clocks that decided; nil if they did not outrank this server's.
     private(set) var source: Witness.Rank?
 
     /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
     var error: Duration? {
-        if case .wrong(let offset) = standing { offset } else { nil }
+        if case .wrong(let offset) = status { offset } else { nil }
     }
 
     /// - Parameters:
@@ -60,7 +60,7 @@ struct ClockVerdict {
             let offsets = witnesses.filter { $0.rank == rank }.map(\.offset)
             guard !offsets.isEmpty else { continue }
             source = rank
-            standing = Self.dissent(offsets).map { .wrong($0) } ?? .confirmed
+            status = Self.dissent(offsets).map { .wrong($0) } ?? .confirmed
             return
         }
         // The centre's verdict holds through an outage, until this host's clock is set.
@@ -70,11 +70,11 @@ struct ClockVerdict {
         if let dissent, votes.count >= 2,
             votes.count(where: { HostClock.agrees($0 - dissent) }) * 2 > votes.count
         {
-            standing = .wrong(dissent)
+            status = .wrong(dissent)
         } else if dissent != nil, !mayDispute {
-            standing = .unchecked
-        } else if isComplete || standing != .unchecked {
-            standing = dissent.map { .disputed($0) } ?? (votes.isEmpty ? .unconfirmed : .confirmed)
+            status = .unchecked
+        } else if isComplete || status != .unchecked {
+            status = dissent.map { .disputed($0) } ?? (votes.isEmpty ? .unconfirmed : .confirmed)
         }
     }
 

@@ -15,7 +15,7 @@ struct HostClock {
     var verdict = ClockVerdict()
     /// Whether other servers take their time from this one.
     var isTimeSource = false
-    private var shown: (wall: UInt64, at: Instant)?
+    private var lastReading: (wall: UInt64, at: Instant)?
     /// When the clock was first read, or last set.
     private(set) var steadySince: Instant?
     /// When a peer first reported its clock after that.
@@ -25,8 +25,8 @@ struct HostClock {
     /// Records a reading of the wall clock, in milliseconds since 1970.
     ///
     /// - Returns: whether the clock has jumped, which invalidates the offsets measured so far.
-    mutating func shows(_ wall: UInt64, now: Instant) -> Bool {
-        defer { shown = (wall, now) }
+    mutating func update(_ wall: UInt64, now: Instant) -> Bool {
+        defer { lastReading = (wall, now) }
         let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
         if isSet || steadySince == nil {
             (steadySince, witnessedSince, verdict) = (now, nil, ClockVerdict())
@@ -39,14 +39,14 @@ struct HostClock {
     mutating func noteWitnesses(areAny: Bool, now: Instant) {
         if areAny {
             witnessedSince = witnessedSince ?? now
-        } else if verdict.standing == .unchecked {
+        } else if verdict.status == .unchecked {
             witnessedSince = nil
         }
     }
 
     /// The wall time, extrapolated from the last reading; nil before the first.
     func wall(now: Instant) -> UInt64? {
-        shown.map { $0.wall &+ UInt64(now.since($0.at).nanoseconds / 1_000_000) }
+        lastReading.map { $0.wall &+ UInt64(now.since($0.at).nanoseconds / 1_000_000) }
     }
 
     static func agrees(_ offset: Duration) -> Bool {
@@ -56,14 +56,14 @@ struct HostClock {
     /// What to add to the clock for servers that rely on it; nil while that is not known.
     var servedOffset: Duration? {
         guard isTimeSource else { return .zero }
-        return [.unchecked, .unconfirmed].contains(verdict.standing) ? nil : verdict.error ?? .zero
+        return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero
     }
 
     /// How far most of at least two peers are ahead of this host's clock; nil if they are not.
     private static func error(by offsets: [Duration]) -> Duration? {
         let sorted = offsets.sorted()
-        let off = sorted.count { !agrees($0) }
-        guard sorted.count >= 2, off * 2 > sorted.count else { return nil }
+        let disagreeing = sorted.count { !agrees($0) }
+        guard sorted.count >= 2, disagreeing * 2 > sorted.count else { return nil }
         return sorted[sorted.count / 2]
     }
 
@@ -71,11 +71,11 @@ struct HostClock {
     ///
     /// - Parameter offsets: how far each peer's clock is ahead of this host's.
     /// - Returns: the new correction, if it has changed by more than a second.
-    mutating func judge(_ offsets: [Duration]) -> Duration? {
-        let wanted = .zero - (Self.error(by: offsets) ?? .zero)
-        let change = wanted - correction
+    mutating func updateCorrection(_ offsets: [Duration]) -> Duration? {
+        let target = .zero - (Self.error(by: offsets) ?? .zero)
+        let change = target - correction
         guard change > .seconds(1) || change < .seconds(-1) else { return nil }
-        correction = wanted
-        return wanted
+        correction = target
+        return target
     }
 }

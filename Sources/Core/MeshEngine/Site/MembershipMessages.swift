@@ -13,13 +13,13 @@ extension Member {
 extension Membership {
     /// Takes the gossip that a peer has sent over its link.
     mutating func receive(
-        rumours bytes: [UInt8], from peer: NodeID, now: Instant
+        gossip bytes: [UInt8], from peer: NodeID, now: Instant
     ) throws(PeerFault) {
         do throws(WireError) {
             var reader = WireReader(bytes)
-            let rumours: [Rumour] = try Rumour.decode(from: &reader)
+            let gossip: [Rumour] = try Rumour.decode(from: &reader)
             try reader.finish()
-            for rumour in rumours { hear(rumour, from: peer, now) }
+            for item in gossip { receiveRumour(item, from: peer, now) }
         } catch {
             throw .violation(.malformed(.rumours, error), .rumoursMalformed)
         }
@@ -28,17 +28,17 @@ extension Membership {
     /// Replays the stored presence with which a node left. If that is unreadable, the node only
     /// counts as unreachable.
     mutating func restoreDeparture(of known: KnownNode, now: Instant) {
-        guard let bytes = known.farewell else { return }
+        guard let bytes = known.departure else { return }
         var reader = WireReader(bytes)
         guard let presence = try? Presence(from: &reader) else { return }
-        hear(.presence(presence, address: nil), from: known.certificate.node, now)
+        receiveRumour(.presence(presence, address: nil), from: known.certificate.node, now)
     }
 }
 
 extension LinkMessage {
-    static func gossip(_ rumours: [Rumour]) -> LinkMessage {
+    static func gossip(_ items: [Rumour]) -> LinkMessage {
         var writer = WireWriter()
-        Rumour.encode(rumours, to: &writer)
+        Rumour.encode(items, to: &writer)
         return .rumours(writer.bytes)
     }
 }

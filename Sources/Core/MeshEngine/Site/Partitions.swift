@@ -109,13 +109,14 @@ struct Partitions {
 
     /// Decides which servers of other sites may be dialled.
     func dialPolicy(
-        links: LinkTable, plan: DialPlan, isRelieved: Bool, isDraining: Bool, isSearching: Bool,
+        links: LinkTable, plan: DialPlan, reliesOnGateway: Bool, isDraining: Bool,
+        isSearching: Bool,
         now: Instant
     ) -> Dialler.WANPolicy {
-        var policy = Dialler.WANPolicy(isRelieved: isRelieved, isSearching: isSearching)
+        var policy = Dialler.WANPolicy(reliesOnGateway: reliesOnGateway, isSearching: isSearching)
         policy.isAllowed = dialFilter(
             links: links, plan: plan, isDraining: isDraining, isSearching: isSearching, now: now)
-        guard !isRelieved, !upstream.isEmpty else { return policy }
+        guard !reliesOnGateway, !upstream.isEmpty else { return policy }
         let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
         if linked.isEmpty {
             // The seed that last led to a revoked server may be the only route to the others.
@@ -143,7 +144,7 @@ struct Partitions {
             return { !$0.isCentral || (isSearching && linked.contains($0.site)) }
         }
         var wanted: Set<NodeID> = Set(serving(home).map(\.node))
-        wanted.formUnion(plan.known.filter { $0.rung == .seed }.compactMap(\.node))
+        wanted.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
         // Its partition may have been split while this site was offline.
         let all: [NodeID] = map.partitions.flatMap(\.servers)
         let turn = Int(clamping: now.nanoseconds / Self.referrerTurn.nanoseconds)

@@ -9,7 +9,7 @@ internal import MeshTrust
 /// The host verifies each document. That costs signature checks, so every link has quotas.
 struct CredentialExchange {
     private struct State {
-        var certificates: Introductions = Introductions()
+        var certificates: CertificateRequests = CertificateRequests()
         var revocationsReceived: Int = 0
         var secretsReceived: Int = 0
     }
@@ -24,14 +24,14 @@ struct CredentialExchange {
     }
 
     var isOverLimit: Bool {
-        states.values.contains { $0.certificates.showing > limits.certificatesWanted }
+        states.values.contains { $0.certificates.openLookups > limits.certificateLookups }
     }
 
     /// Has the peer's certificate stored, and sends the changes of the secret that it has missed.
     mutating func add(_ link: Link, _ out: inout Output) {
         states[link.id] = State()
         // The peer may also send the certificate of another server that has used this one's ticket.
-        states[link.id]?.certificates.want(link.node, atMost: 2)
+        states[link.id]?.certificates.expect(link.node, atMost: 2)
         receive(certificate: link.certificate.encoded, on: link.id, &out)
         for change in secretChanges where change.secret.epoch > link.peer.epoch {
             out.send(.secret(change.encoded), to: link.id)
@@ -41,32 +41,34 @@ struct CredentialExchange {
     mutating func remove(_ id: LinkID) { states[id] = nil }
 
     mutating func requestCertificate(of node: NodeID, on id: LinkID, _ out: inout Output) {
-        states[id]?.certificates.want(node, atMost: Certificate.perNodeMax)
+        states[id]?.certificates.expect(node, atMost: Certificate.perNodeMax)
         out.send(.wantCertificate(node), to: id)
     }
 
     mutating func cancelRequest(for node: NodeID, on id: LinkID) {
-        states[id]?.certificates.giveUp(node)
+        states[id]?.certificates.cancel(node)
     }
 
     func hasReceivedCertificate(of node: NodeID, on id: LinkID) -> Bool {
-        states[id]?.certificates.hasShown(node) ?? false
+        states[id]?.certificates.hasReceived(node) ?? false
     }
 
     /// Only as many certificates are verified as were requested.
     mutating func receive(certificate bytes: [UInt8], on id: LinkID, _ out: inout Output) {
-        guard states[id]?.certificates.came() == true else { return out.count(.certificateUnasked) }
+        guard states[id]?.certificates.beginVerification() == true else {
+            return out.count(.certificateUnasked)
+        }
         out.request(.saveCertificate(id, bytes))
     }
 
     /// - Parameter certificate: nil if it was invalid.
     mutating func verified(_ certificate: Certificate?, on id: LinkID, _ out: inout Output) {
-        states[id]?.certificates.judged(certificate?.node)
+        states[id]?.certificates.endVerification(certificate?.node)
         if certificate == nil { out.count(.certificateRefused) }
     }
 
     mutating func receive(requestFor node: NodeID, on id: LinkID, _ out: inout Output) {
-        guard states[id]?.certificates.asked(limit: limits.certificatesWanted) == true else {
+        guard states[id]?.certificates.beginLookup(limit: limits.certificateLookups) == true else {
             return out.count(.certificateOverLimit)
         }
         out.request(.findCertificates(id, node))
@@ -74,12 +76,12 @@ struct CredentialExchange {
 
     /// Answers a peer's request with what the store has found.
     mutating func found(_ certificates: [[UInt8]], for id: LinkID, _ out: inout Output) {
-        states[id]?.certificates.shown()
+        states[id]?.certificates.endLookup()
         for certificate in certificates { out.send(.certificate(certificate), to: id) }
     }
 
     mutating func receive(revocation bytes: [UInt8], on id: LinkID, _ out: inout Output) {
-        guard let count = states[id]?.revocationsReceived, count < limits.revocationsShown else {
+        guard let count = states[id]?.revocationsReceived, count < limits.revocationsPerLink else {
             return out.count(.revocationOverLimit)
         }
         states[id]?.revocationsReceived += 1

@@ -9,7 +9,7 @@ internal import MeshTrust
 /// A server that waits for approval dials like any other. A peer that has its approved certificate
 /// sends that and closes. A site that has dialled the wrong partition gets a referral the same way.
 struct Enrolment {
-    private(set) var waitingRoom: WaitingRoom = WaitingRoom()
+    private(set) var approvals: ApprovalQueue = ApprovalQueue()
     private let own: Certificate
     private let connectionsMax: Int
     private let timeout: Duration
@@ -19,7 +19,7 @@ struct Enrolment {
     init(own: Certificate, limits: EngineLimits, tuning: EngineTuning) {
         self.own = own
         connectionsMax = limits.links
-        timeout = tuning.callMax
+        timeout = tuning.enrolmentTimeout
     }
 
     var isOverLimit: Bool { connections.count > connectionsMax }
@@ -34,7 +34,7 @@ struct Enrolment {
         }
         if peer.isApproved { return false }
         out.count(.linkNotApproved)
-        switch waitingRoom.enter(peer, origin.remote, now: now) {
+        switch approvals.add(peer, origin.remote, now: now) {
         case .isNew: out.emit(.note(.waitsForApproval(peer), nil))
         case .isKnown: break
         case .isFull: out.count(.waitingOverLimit)
@@ -77,7 +77,7 @@ struct Enrolment {
         }
     }
 
-    mutating func admitted(_ node: NodeID) { waitingRoom.leave(node) }
+    mutating func admitted(_ node: NodeID) { approvals.remove(node) }
 
     mutating func closed(_ id: LinkID) { connections[id] = nil }
 

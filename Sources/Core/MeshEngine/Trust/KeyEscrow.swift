@@ -10,12 +10,12 @@ internal import MeshTrust
 ///
 /// The article `SealedRecords` has the rules, and `KeySearch` is the locked server's end.
 struct KeyEscrow {
-    private var keys: KeyKeeping = KeyKeeping()
+    private var keys: EscrowState = EscrowState()
     private var usage: [LinkID: (deposits: Int, lookups: Int)] = [:]
 
     /// How many peers hold this server's key; nil if its records are not encrypted.
     var holders: (count: Int, isWithCentre: Bool)? {
-        keys.own.map { _ in (keys.keeperCount, keys.isWithCentre) }
+        keys.own.map { _ in (keys.holderCount, keys.isWithCentre) }
     }
 
     /// If the whole site loses power, only the centre can return this server's key.
@@ -25,21 +25,21 @@ struct KeyEscrow {
 
     mutating func remove(_ id: LinkID) { usage[id] = nil }
 
-    mutating func setOwnKey(_ seal: StorageSeal, links: LinkTable, _ out: inout Output) {
-        keys.own = seal
+    mutating func setOwnKey(_ cipher: StorageCipher, links: LinkTable, _ out: inout Output) {
+        keys.own = cipher
         for link in links.sorted { deposit(with: link, own: links.own, &out) }
     }
 
     func deposit(with link: Link, own: Certificate, _ out: inout Output) {
-        guard let seal = keys.own, Self.mayHold(link.certificate, keyOf: own) else { return }
-        out.send(.deposit(seal.key), to: link.id)
+        guard let cipher = keys.own, Self.mayHold(link.certificate, keyOf: own) else { return }
+        out.send(.deposit(cipher.key), to: link.id)
     }
 
     mutating func receive(
         deposit key: Bytes32, on link: Link, own: Certificate, _ out: inout Output
     ) {
         guard Self.mayHold(own, keyOf: link.certificate),
-            usage[link.id]?.deposits ?? 0 < KeyKeeping.perLinkMax
+            usage[link.id]?.deposits ?? 0 < EscrowState.perLinkMax
         else { return out.count(.depositRefused) }
         usage[link.id, default: (0, 0)].deposits += 1
         out.request(.escrowKey(link.id, link.node, key))
@@ -49,13 +49,13 @@ struct KeyEscrow {
     mutating func receive(
         receipt name: Digest, on link: Link, membership: Membership, _ out: inout Output
     ) {
-        guard keys.own?.name == name else { return out.count(.depositUnasked) }
+        guard keys.own?.keyID == name else { return out.count(.depositUnasked) }
         let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
-        if keys.kept(by: link.certificate, at: address) { out.emit(.keeper(address)) }
+        if keys.escrowed(with: link.certificate, at: address) { out.emit(.saveKeyHolder(address)) }
     }
 
     mutating func receive(requestFor name: Digest, on link: Link, _ out: inout Output) {
-        guard usage[link.id]?.lookups ?? 0 < KeyKeeping.perLinkMax else {
+        guard usage[link.id]?.lookups ?? 0 < EscrowState.perLinkMax else {
             return out.count(.keyWantedOverLimit)
         }
         usage[link.id, default: (0, 0)].lookups += 1
@@ -69,21 +69,21 @@ struct KeyEscrow {
     /// Returns a key to a neighbour on the local segment. Any other server may have been stolen,
     /// so it needs an operator's `unlock`.
     mutating func found(_ key: Bytes32?, for link: Link, now: Instant, _ out: inout Output) {
-        guard let key else { return out.send(.noKey(.notKept), to: link.id) }
+        guard let key else { return out.send(.noKey(.notInEscrow), to: link.id) }
         let host: String = link.origin.host ?? link.origin.remote
-        let isLocal: Bool = link.isSameSite && link.origin.isHere
+        let isLocal: Bool = link.isSameSite && link.origin.isOnDiscoveryLAN
         guard isLocal || keys.isAllowed(link.node, host, now: now) else {
             keys.refused(link.certificate, host, now: now)
             out.count(.keyWantedFromAfar)
-            return out.send(.noKey(.operatorsWord), to: link.id)
+            return out.send(.noKey(.needsApproval), to: link.id)
         }
-        keys.handed(to: link.node)
+        keys.released(to: link.node)
         out.count(.keyHanded)
-        out.emit(.note(.keyHanded(link.certificate), link.id))
+        out.emit(.note(.keyReleased(link.certificate), link.id))
         out.send(.key(key), to: link.id)
     }
 
     private static func mayHold(_ holder: Certificate, keyOf owner: Certificate) -> Bool {
-        holder.ticket.keepsKeys(of: owner.ticket)
+        holder.ticket.escrowsKey(of: owner.ticket)
     }
 }

@@ -28,9 +28,9 @@ struct NameHolders {
     /// The side effects of a claim.
     struct Change: Equatable {
         /// The node that loses the name to a later ticket.
-        var loser: NodeID?
+        var displaced: NodeID?
         /// The node that regains a name that the claimant has given up.
-        var heir: NodeID?
+        var reinstated: NodeID?
     }
 
     private var newest: [NodeID: Claim] = [:]
@@ -50,29 +50,31 @@ struct NameHolders {
     /// Records the ticket in a member's certificate.
     ///
     /// - Parameter isCancelled: whether the ticket was revoked, so that it grants no name.
-    mutating func claim(_ card: Certificate, isCancelled: Bool = false) -> Change {
-        let serial = card.ticket.serial
+    mutating func claim(_ certificate: Certificate, isCancelled: Bool = false) -> Change {
+        let serial = certificate.ticket.serial
         var change = Change()
-        if let known = newest[card.node], serial.lexicographicallyPrecedes(known.serial) {
+        if let known = newest[certificate.node], serial.lexicographicallyPrecedes(known.serial) {
             return change
         }
-        let name = isCancelled ? nil : Name(card.ticket)
-        if newest[card.node]?.name != name { change.heir = release(card.node) }
-        newest[card.node] = Claim(serial: serial, name: name)
+        let name = isCancelled ? nil : Name(certificate.ticket)
+        if newest[certificate.node]?.name != name { change.reinstated = release(certificate.node) }
+        newest[certificate.node] = Claim(serial: serial, name: name)
         guard let name else { return change }
-        guard let holder = holders[name], holder != card.node else {
-            holders[name] = card.node
+        guard let holder = holders[name], holder != certificate.node else {
+            holders[name] = certificate.node
             return change
         }
         let isLater = newest[holder].map { $0.serial.lexicographicallyPrecedes(serial) } ?? true
-        if isLater { holders[name] = card.node }
-        change.loser = isLater ? holder : card.node
+        if isLater { holders[name] = certificate.node }
+        change.displaced = isLater ? holder : certificate.node
         return change
     }
 
     /// Whether a certificate's ticket is later than all that its node has presented.
-    func isNewer(_ card: Certificate) -> Bool {
-        newest[card.node].map { $0.serial.lexicographicallyPrecedes(card.ticket.serial) } ?? true
+    func isNewer(_ certificate: Certificate) -> Bool {
+        newest[certificate.node].map {
+            $0.serial.lexicographicallyPrecedes(certificate.ticket.serial)
+        } ?? true
     }
 
     /// Whether the newest ticket that a node has presented is none of these.
@@ -85,14 +87,14 @@ struct NameHolders {
         guard let name = newest[node]?.name else { return nil }
         newest[node]?.name = nil
         guard holders[name] == node else { return nil }
-        let heir = newest.filter { $0.value.name == name }
+        let reinstated = newest.filter { $0.value.name == name }
             .max { $0.value.serial.lexicographicallyPrecedes($1.value.serial) }?.key
-        holders[name] = heir
-        return heir
+        holders[name] = reinstated
+        return reinstated
     }
 
     /// The other node that now holds a certificate's name, if there is one.
-    func successor(of card: Certificate) -> NodeID? {
-        holders[Name(card.ticket)].flatMap { $0 == card.node ? nil : $0 }
+    func successor(of certificate: Certificate) -> NodeID? {
+        holders[Name(certificate.ticket)].flatMap { $0 == certificate.node ? nil : $0 }
     }
 }

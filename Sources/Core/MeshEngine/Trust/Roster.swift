@@ -21,17 +21,21 @@ struct Roster {
 
     init(own: Certificate, limits: EngineLimits) {
         self.own = own
-        warningsMax = limits.revocationsShown
+        warningsMax = limits.revocationsPerLink
         _ = names.claim(own)
         _ = tickets.claim(own)
     }
 
     var isSelfRevoked: Bool { revocation(of: own) != nil }
 
-    var doubles: [TicketDouble] { tickets.doubles.sorted { $0.key < $1.key }.map(\.value) }
+    var reusedTickets: [TicketReuse] {
+        tickets.reusedTickets.sorted { $0.key < $1.key }.map(\.value)
+    }
 
     /// Whether another server has used this server's ticket.
-    var isOwnTicketShared: Bool { tickets.doubles.values.contains { $0.first.node == own.node } }
+    var isOwnTicketShared: Bool {
+        tickets.reusedTickets.values.contains { $0.first.node == own.node }
+    }
 
     func isRevoked(_ node: NodeID) -> Bool { revocations[node] != nil }
 
@@ -54,11 +58,11 @@ struct Roster {
 
     /// Rejects a peer whose ticket another node used first, and returns whether it did.
     mutating func rejectIfTicketUsed(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
-        let wasKnown: Bool = tickets.doubles[peer.node] != nil
+        let wasKnown: Bool = tickets.reusedTickets[peer.node] != nil
         guard case .after(let holder) = claimTicket(peer, &out) else { return false }
         out.count(.linkTicketUsed)
         // An operator needs the stored certificate to revoke it.
-        if !wasKnown, tickets.doubles[peer.node] != nil {
+        if !wasKnown, tickets.reusedTickets[peer.node] != nil {
             out.request(.saveCertificate(id, peer.encoded))
         }
         // The first holder's certificate is the proof.
@@ -117,8 +121,8 @@ struct Roster {
         }
         let isCancelled: Bool = tickets.revocation(of: ticket) != nil
         let change: NameHolders.Change = names.claim(certificate, isCancelled: isCancelled)
-        if let loser = change.loser { membership.retire(loser, now: now) }
-        if let heir = change.heir { membership.reinstate(heir, now: now) }
+        if let displaced = change.displaced { membership.retire(displaced, now: now) }
+        if let reinstated = change.reinstated { membership.reinstate(reinstated, now: now) }
         if names.hasName(node) { membership.reinstate(node, now: now) }
         if isCancelled, !names.hasNewer(node, than: [ticket.serial]) {
             membership.revoke(node, now: now)
@@ -143,10 +147,10 @@ struct Roster {
     private mutating func claimTicket(
         _ certificate: Certificate, _ out: inout Output
     ) -> TicketUses.Claim {
-        let (claim, isNews) = tickets.claim(certificate)
-        if isNews, let double = tickets.doubles[certificate.node] {
+        let (claim, isNew) = tickets.claim(certificate)
+        if isNew, let reuse = tickets.reusedTickets[certificate.node] {
             out.count(.ticketUsedTwice)
-            out.emit(.note(.ticketUsedTwice(double), nil))
+            out.emit(.note(.ticketUsedTwice(reuse), nil))
         }
         return claim
     }
@@ -184,7 +188,7 @@ struct Roster {
         _ node: NodeID, by revocation: Revocation, links: LinkTable,
         from membership: inout Membership, now: Instant, _ out: inout Output
     ) {
-        if let heir = names.release(node) { membership.reinstate(heir, now: now) }
+        if let reinstated = names.release(node) { membership.reinstate(reinstated, now: now) }
         guard node != own.node else { return }
         membership.revoke(node, now: now)
         guard let link = links.link(to: node) else { return }

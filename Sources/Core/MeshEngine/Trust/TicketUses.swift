@@ -15,22 +15,25 @@ struct TicketUses {
         case after(Certificate)
     }
 
-    static let shownMax = 64
+    static let reusesMax = 64
 
-    private var first: [[UInt8]: Certificate] = [:]
+    private var firstUsers: [[UInt8]: Certificate] = [:]
     private var revocations: [[UInt8]: Revocation] = [:]
     /// The reused tickets that are reported to the operator, by the node that came second.
-    private(set) var doubles: [NodeID: TicketDouble] = [:]
+    private(set) var reusedTickets: [NodeID: TicketReuse] = [:]
 
     /// Records the use of a certificate's ticket. `isNew` is true if that adds a reuse to report.
-    mutating func claim(_ card: Certificate) -> (claim: Claim, isNews: Bool) {
-        guard let holder = first[card.ticket.serial], holder.node != card.node else {
-            first[card.ticket.serial] = card
+    mutating func claim(_ certificate: Certificate) -> (claim: Claim, isNew: Bool) {
+        guard let holder = firstUsers[certificate.ticket.serial], holder.node != certificate.node
+        else {
+            firstUsers[certificate.ticket.serial] = certificate
             return (.only, false)
         }
-        let isNews = doubles[card.node] == nil && doubles.count < Self.shownMax
-        if isNews { doubles[card.node] = TicketDouble(first: holder, second: card) }
-        return (.after(holder), isNews)
+        let isNew = reusedTickets[certificate.node] == nil && reusedTickets.count < Self.reusesMax
+        if isNew {
+            reusedTickets[certificate.node] = TicketReuse(first: holder, second: certificate)
+        }
+        return (.after(holder), isNew)
     }
 
     /// Revokes the tickets that a revocation lists, and returns the nodes known to have used them.
@@ -39,8 +42,8 @@ struct TicketUses {
             revocations[serial] = revocation
         }
         let named = Set(revocation.serials)
-        return first.values.filter { named.contains($0.ticket.serial) }.map(\.node)
-            + doubles.filter { named.contains($0.value.second.ticket.serial) }.map(\.key)
+        return firstUsers.values.filter { named.contains($0.ticket.serial) }.map(\.node)
+            + reusedTickets.filter { named.contains($0.value.second.ticket.serial) }.map(\.key)
     }
 
     func revocation(of ticket: Ticket) -> Revocation? { revocation(of: ticket.serial) }
@@ -49,24 +52,24 @@ struct TicketUses {
 
     /// Passes a revoked node's tickets to another node that has used them, if there is one.
     mutating func release(_ node: NodeID) {
-        doubles[node] = nil
-        for (serial, card) in first where card.node == node {
-            let heirs = doubles.values.filter { $0.first.node == node }.map(\.second)
-            first[serial] = heirs.filter { $0.ticket.serial == serial }
+        reusedTickets[node] = nil
+        for (serial, certificate) in firstUsers where certificate.node == node {
+            let laterUsers = reusedTickets.values.filter { $0.first.node == node }.map(\.second)
+            firstUsers[serial] = laterUsers.filter { $0.ticket.serial == serial }
                 .min { $0.node < $1.node }
         }
-        doubles = doubles.filter { $0.value.first.node != node }
+        reusedTickets = reusedTickets.filter { $0.value.first.node != node }
     }
 }
 
 /// Two nodes that used one ticket.
-package struct TicketDouble: Hashable, Sendable {
+package struct TicketReuse: Hashable, Sendable {
     /// The node that this server saw first, and with which it links.
     package let first: Certificate
     package let second: Certificate
 }
 
-extension TicketDouble: CustomStringConvertible {
+extension TicketReuse: CustomStringConvertible {
     package var description: String {
         let ticket = second.ticket
         return "two servers joined with the ticket of \(ticket.node) at \(ticket.site): "

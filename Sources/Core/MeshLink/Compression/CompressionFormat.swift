@@ -3,37 +3,37 @@
 internal import MeshCore
 
 /// Constants of compression that both ends of a link must agree on. See `LinkProtocol`.
-package enum PackingSpecification {
+package enum CompressionFormat {
     /// The message type of a compressed message.
     package static let tag: UInt8 = 57
     /// The preamble flag with which an end offers compression.
-    static let offer: UInt16 = 1
+    static let offerFlag: UInt16 = 1
     /// How many bytes of earlier messages both ends keep as a dictionary, for each direction.
     static let windowByteCount = 32 << 10
     /// The maximum decompressed size of a frame. Without this bound, 64 KiB from a peer could
     /// expand to a gigabyte of messages before any other limit applies.
-    static func contentByteCountMax(frame byteCount: Int) -> Int {
+    static func decompressedSizeMax(frame byteCount: Int) -> Int {
         min(LinkSpecification.messageBytesMax, 64 * byteCount + 8192)
     }
     /// Only commits and content responses may be compressed.
-    static let packable: Set<UInt8> = [commitsTag, contentTag]
+    static let compressible: Set<UInt8> = [commitsTag, contentTag]
     static let commitsTag = LinkMessage.Tag.commits.rawValue
     /// The message type of a content response; see `ContentProtocol`.
     static let contentTag: UInt8 = 38
 
     /// How a compressed message uses the window of earlier messages.
-    enum Reference: UInt8 {
+    enum WindowMode: UInt8 {
         /// It neither uses the window nor is added to it.
-        case alone = 0
+        case standalone = 0
         /// It clears the window, and is then added to it.
-        case begins = 1
+        case resets = 1
         /// It may refer to the window, and is then added to it.
         case continues = 2
     }
 }
 
 /// Compression settings that a node can change without affecting compatibility.
-package enum PackingTuning {
+package enum CompressionTuning {
     /// zstd's level 5 takes five times as long, and makes JSON 5 % shorter but hexadecimal longer.
     static let level: Int32 = 1
     /// The minimum match length, in bytes. Shorter matches break up strings of digits, which

@@ -19,8 +19,8 @@ package final class Zstd {
             return nil
         }
         (self.compressor, self.decompressor) = (compressor, decompressor)
-        ZSTD_CCtx_setParameter(compressor, ZSTD_c_compressionLevel, PackingTuning.level)
-        ZSTD_CCtx_setParameter(compressor, ZSTD_c_minMatch, PackingTuning.matchMin)
+        ZSTD_CCtx_setParameter(compressor, ZSTD_c_compressionLevel, CompressionTuning.level)
+        ZSTD_CCtx_setParameter(compressor, ZSTD_c_minMatch, CompressionTuning.matchMin)
     }
 
     deinit {
@@ -33,15 +33,16 @@ package final class Zstd {
     /// - Parameter history: bytes that both ends have. References near its end are the cheapest.
     /// - Returns: nil if the frame would not be shorter than the input.
     func compress(_ bytes: [UInt8], after history: ArraySlice<UInt8>) -> [UInt8]? {
-        let room = bytes.count + Self.magic.count
-        var frame = Self.filling(room, from: bytes, after: history) { output, input, history in
+        let capacity = bytes.count + Self.magic.count
+        var frame = Self.withOutput(capacity, from: bytes, after: history) {
+            output, input, history in
             // Clear any state left by a failed call.
             ZSTD_CCtx_reset(compressor, ZSTD_reset_session_only)
             ZSTD_CCtx_refPrefix(compressor, history.baseAddress, history.count)
             return ZSTD_compress2(
                 compressor, output.baseAddress, output.count, input.baseAddress, input.count)
         }
-        guard frame.starts(with: Self.magic), frame.count < room else { return nil }
+        guard frame.starts(with: Self.magic), frame.count < capacity else { return nil }
         frame.removeFirst(Self.magic.count)
         return frame
     }
@@ -55,18 +56,19 @@ package final class Zstd {
     func decompress(
         _ frame: ArraySlice<UInt8>, after history: ArraySlice<UInt8>, upTo limit: Int
     ) -> [UInt8]? {
-        let whole = Self.magic + frame
-        let (told, length) = whole.withUnsafeBytes {
+        let fullFrame = Self.magic + frame
+        let (declaredSize, length) = fullFrame.withUnsafeBytes {
             (
                 ZSTD_getFrameContentSize($0.baseAddress, $0.count),
                 ZSTD_findFrameCompressedSize($0.baseAddress, $0.count)
             )
         }
         // libzstd would decode trailing bytes as further frames, even in legacy formats.
-        guard length == whole.count else { return nil }
+        guard length == fullFrame.count else { return nil }
         // zstd reports a missing size or an invalid frame as a value above any limit.
-        guard let size = Int(exactly: told), size <= limit else { return nil }
-        let bytes = Self.filling(size, from: whole, after: history) { output, input, history in
+        guard let size = Int(exactly: declaredSize), size <= limit else { return nil }
+        let bytes = Self.withOutput(size, from: fullFrame, after: history) {
+            output, input, history in
             ZSTD_DCtx_reset(decompressor, ZSTD_reset_session_only)
             ZSTD_DCtx_refPrefix(decompressor, history.baseAddress, history.count)
             return ZSTD_decompressDCtx(
@@ -76,12 +78,12 @@ package final class Zstd {
     }
 
     /// Runs a libzstd call on a new output buffer. The result is empty if the call fails.
-    private static func filling(
-        _ room: Int, from input: [UInt8], after history: ArraySlice<UInt8>,
+    private static func withOutput(
+        _ capacity: Int, from input: [UInt8], after history: ArraySlice<UInt8>,
         _ call: (UnsafeMutableBufferPointer<UInt8>, UnsafeRawBufferPointer, UnsafeRawBufferPointer)
             -> Int
     ) -> [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: room) { output, count in
+        [UInt8](unsafeUninitializedCapacity: capacity) { output, count in
             count = history.withUnsafeBytes { history in
                 input.withUnsafeBytes { input in call(output, input, history) }
             }

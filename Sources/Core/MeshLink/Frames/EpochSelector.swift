@@ -7,7 +7,7 @@ package import MeshCore
 /// The first dial uses the newest epoch. Each failed handshake moves to the previous one, wrapping
 /// around, because the peer may lack an epoch or have a different secret for it. Once linked, the
 /// peer is sent the secrets that it lacks.
-package struct EpochChoice: Sendable {
+package struct EpochSelector: Sendable {
     /// At this limit, all addresses are forgotten and start again with the newest epoch.
     package static let addressesMax = 1024
 
@@ -18,12 +18,12 @@ package struct EpochChoice: Sendable {
     /// How many epochs before the newest the next dial should use.
     ///
     /// - Parameter epochCount: the number of epochs that this node has, at least 1.
-    package func back(_ address: Address, of known: Int) -> Int {
-        known > 1 ? (failures[address] ?? 0) % known : 0
+    package func epochsBack(_ address: Address, of epochCount: Int) -> Int {
+        epochCount > 1 ? (failures[address] ?? 0) % epochCount : 0
     }
 
     /// Records the result of a handshake. The error is nil for success.
-    package mutating func ended(_ address: Address, _ error: LinkError?) {
+    package mutating func recordResult(_ address: Address, _ error: LinkError?) {
         switch error {
         // Up to release 0.3.0, a server closes without a preamble if it lacks the epoch.
         case .closedEarly, .turnedAway, .unknownEpoch, .handshake:

@@ -12,7 +12,7 @@ struct LinkHello {
     /// The sender's newest version of the root document, the mesh's trust anchor.
     let rootVersion: UInt32
     /// Whether the sender also has that version's allowlist of signatures by retired keys.
-    let isRootWhole: Bool
+    let isRootComplete: Bool
     /// Distinguishes different root documents with the same version. It is nil for version 1, which
     /// the mesh ID in the handshake's prologue identifies.
     let rootTag: [UInt8]?
@@ -24,8 +24,8 @@ struct LinkHello {
         certificate = identity.certificate.encoded
         version = identity.version
         rootVersion = root.version
-        isRootWhole = root.isWhole
-        rootTag = root.version == 1 ? nil : root.tag
+        isRootComplete = root.hasAllowlist
+        rootTag = root.version == 1 ? nil : root.shortHash
     }
 
     var encoded: [UInt8] {
@@ -36,7 +36,7 @@ struct LinkHello {
         if let rootTag {
             writer.u8(LinkSpecification.rootTag)
             writer.u32(rootVersion)
-            writer.u8(isRootWhole ? 1 : 0)
+            writer.u8(isRootComplete ? 1 : 0)
             writer.append(rootTag)
         }
         return writer.bytes
@@ -50,7 +50,7 @@ struct LinkHello {
             guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else { throw .invalid("version") }
             version = String(decoding: text, as: UTF8.self)
             switch try reader.u8() {
-            case 0: (rootVersion, isRootWhole, rootTag) = (1, true, nil)
+            case 0: (rootVersion, isRootComplete, rootTag) = (1, true, nil)
             case 1:
                 guard try reader.u8() == LinkSpecification.rootTag else {
                     throw .invalid("extension")
@@ -58,7 +58,7 @@ struct LinkHello {
                 rootVersion = try reader.u32()
                 let flag = try reader.u8()
                 guard rootVersion > 1, flag <= 1 else { throw .invalid("root version") }
-                isRootWhole = flag == 1
+                isRootComplete = flag == 1
                 rootTag = try reader.take(Self.tagByteCount)
             default: throw .invalid("extensions")
             }

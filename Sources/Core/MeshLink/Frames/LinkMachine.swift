@@ -23,7 +23,7 @@ package struct LinkMachine: ~Copyable {
         case message([UInt8])
         /// The peer has the mesh secret, and a root document is being transferred, which can take
         /// long on a slow link. The receiver repeats this event as the document arrives.
-        case settling
+        case transferringRoot
         /// The peer has sent a successor of this node's root document.
         case newRoot(RootDocument)
         /// Close the connection after flushing the pending bytes.
@@ -63,9 +63,9 @@ package struct LinkMachine: ~Copyable {
     private var partial: [UInt8] = []
     /// Nil if this end does not offer compression.
     private let codec: Zstd?
-    private var peerPacks = false
+    private var peerCompresses = false
     private var hasAnswered: Bool = false
-    private var packing: Packing?
+    private var compressor: MessageCompressor?
     private var rootSender: RootSender?
     private var rootReceiver: RootReceiver?
 
@@ -116,13 +116,13 @@ package struct LinkMachine: ~Copyable {
     /// The multiplexer that an established link must use; nil if it sends messages in order.
     package func multiplexer(for peer: Peer) -> Multiplexer? {
         guard peer.isMultiplexed(from: identity.certificate.ticket.site) else { return nil }
-        return Multiplexer(salt: peer.salt, codec: packing == nil ? nil : codec)
+        return Multiplexer(salt: peer.salt, codec: compressor == nil ? nil : codec)
     }
 
-    private var named: UInt32 {
+    private var offeredEpoch: UInt32 {
         let all = identity.secrets.all
-        let place = isInitiator ? min(max(0, epochsBack), all.count - 1) : 0
-        return all.indices.contains(place) ? all[place].epoch : identity.secrets.newest.epoch
+        let index = isInitiator ? min(max(0, epochsBack), all.count - 1) : 0
+        return all.indices.contains(index) ? all[index].epoch : identity.secrets.newest.epoch
     }
 
     private func preamble() -> [UInt8] {
@@ -130,8 +130,8 @@ package struct LinkMachine: ~Copyable {
         writer.append(LinkSpecification.magic)
         writer.u8(versions.lowerBound)
         writer.u8(versions.upperBound)
-        writer.u32(named)
-        writer.u16(codec == nil ? 0 : PackingSpecification.offer)
+        writer.u32(offeredEpoch)
+        writer.u16(codec == nil ? 0 : CompressionFormat.offerFlag)
         return writer.bytes
     }
 
@@ -182,9 +182,9 @@ package struct LinkMachine: ~Copyable {
         wireVersion = min(high, versions.upperBound)
         var reader = WireReader(Array(bytes[6..<12]))
         let epoch = (try? reader.u32()) ?? 0
-        peerPacks = ((try? reader.u16()) ?? 0) & PackingSpecification.offer != 0
+        peerCompresses = ((try? reader.u16()) ?? 0) & CompressionFormat.offerFlag != 0
         // Use the newest epoch that both ends may have.
-        self.epoch = min(epoch, named)
+        self.epoch = min(epoch, offeredEpoch)
         guard let secret = identity.secrets[self.epoch] else { throw .unknownEpoch(epoch) }
         // The handshake authenticates both preambles, so neither can be modified in transit.
         let own = preamble()
@@ -245,13 +245,15 @@ package struct LinkMachine: ~Copyable {
             throw .handshake(error)
         }
         handshake = current
-        let card = LinkHello(identity).encoded
+        let ownHello = LinkHello(identity).encoded
         switch phase {
         case .first:
-            try send(&events) { handshake throws(NoiseError) in try handshake.writeSecond(card) }
+            try send(&events) { handshake throws(NoiseError) in try handshake.writeSecond(ownHello)
+            }
             phase = .third
             hasAnswered = true
-        default: try conclude(try LinkHello(decoding: payload), current.peerKey, events: &events)
+        default:
+            try finishHandshake(try LinkHello(decoding: payload), current.peerKey, events: &events)
         }
         return true
     }
@@ -260,36 +262,38 @@ package struct LinkMachine: ~Copyable {
     ///
     /// The ends must agree on the root document before the certificate is validated, because a
     /// newer document may add or retire the key that signed it.
-    private mutating func conclude(
+    private mutating func finishHandshake(
         _ hello: LinkHello, _ provenKey: Bytes32?, events: inout [Event]
     ) throws(LinkError) {
         let certificate: Certificate?
         let root = identity.root
-        if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.tag {
+        if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.shortHash {
             throw .root("its version \(root.version) differs from this server's")
         }
-        let isOlder = (hello.rootVersion, hello.isRootWhole ? 1 : 0) < (root.version, 1)
-        let isNewer = (root.version, root.isWhole ? 1 : 0) < (hello.rootVersion, 1)
-        let (givesRoot, takesRoot) = (isOlder && root.isWhole, isNewer && hello.isRootWhole)
-        certificate = givesRoot || takesRoot ? nil : try judge(hello, provenKey)
+        let isPeerOlder = (hello.rootVersion, hello.isRootComplete ? 1 : 0) < (root.version, 1)
+        let isPeerNewer = (root.version, root.hasAllowlist ? 1 : 0) < (hello.rootVersion, 1)
+        let (sendsRoot, receivesRoot) = (
+            isPeerOlder && root.hasAllowlist, isPeerNewer && hello.isRootComplete
+        )
+        certificate = sendsRoot || receivesRoot ? nil : try validate(hello, provenKey)
         if phase == .second {
-            let card = LinkHello(identity).encoded
-            try send(&events) { handshake throws(NoiseError) in try handshake.writeThird(card) }
+            let ownHello = LinkHello(identity).encoded
+            try send(&events) { handshake throws(NoiseError) in try handshake.writeThird(ownHello) }
         }
         guard let salt = split() else { return }
         if let certificate {
             phase = .open
             // Within a site, bandwidth is cheaper than the CPU time for compression.
-            if peerPacks, certificate.ticket.site != identity.certificate.ticket.site {
-                packing = codec.map { Packing($0) }
+            if peerCompresses, certificate.ticket.site != identity.certificate.ticket.site {
+                compressor = codec.map { MessageCompressor($0) }
             }
             let peer = Peer(
                 certificate: certificate, version: hello.version, salt: salt, epoch: epoch,
                 wireVersion: wireVersion)
             return events.append(.established(peer))
         }
-        events.append(.settling)
-        if givesRoot {
+        events.append(.transferringRoot)
+        if sendsRoot {
             phase = .closed
             rootSender = RootSender(root, to: hello, provenKey: provenKey, wireVersion: wireVersion)
             events += try continueRoot()
@@ -307,7 +311,7 @@ package struct LinkMachine: ~Copyable {
         guard var sender = rootSender.take() else { return [] }
         var bytes: [UInt8] = []
         let frame: [UInt8] = sender.nextFrame()
-        try seal(frame[...], hasMore: sender.hasMore, into: &bytes)
+        try encrypt(frame[...], hasMore: sender.hasMore, into: &bytes)
         guard sender.hasMore else { return [.send(bytes), .ended(sender.outcome)] }
         rootSender = sender
         return [.send(bytes)]
@@ -315,8 +319,8 @@ package struct LinkMachine: ~Copyable {
 
     /// Receives the peer's newer root document, which must be its first message.
     private mutating func readRoot(_ events: inout [Event]) throws(LinkError) -> Bool {
-        guard let (bytes, hasMore) = try openFrame() else { return false }
-        if try rootReceiver?.append(bytes) == true { events.append(.settling) }
+        guard let (bytes, hasMore) = try decryptFrame() else { return false }
+        if try rootReceiver?.append(bytes) == true { events.append(.transferringRoot) }
         guard !hasMore, let root = try rootReceiver.take()?.finish() else { return true }
         events.append(.newRoot(root))
         events.append(.ended(.rootWasTaken(root.version)))
@@ -324,7 +328,7 @@ package struct LinkMachine: ~Copyable {
         return false
     }
 
-    private func judge(
+    private func validate(
         _ hello: LinkHello, _ provenKey: Bytes32?
     ) throws(LinkError) -> Certificate {
         let certificate: Certificate
@@ -332,7 +336,7 @@ package struct LinkMachine: ~Copyable {
             // A server that awaits an operator's approval authenticates like any other. It is then
             // only notified that its request has arrived.
             certificate = try Certificate(
-                decoding: hello.certificate, root: identity.root, mayLack: .approval)
+                decoding: hello.certificate, root: identity.root, waiving: .approval)
         } catch {
             throw .certificate("\(error)")
         }
@@ -357,14 +361,14 @@ package struct LinkMachine: ~Copyable {
         return Salt(handshake.handshakeHash)
     }
 
-    private mutating func openFrame() throws(LinkError) -> (ArraySlice<UInt8>, hasMore: Bool)? {
+    private mutating func decryptFrame() throws(LinkError) -> (ArraySlice<UInt8>, hasMore: Bool)? {
         guard received.count - consumed >= 2 else { return nil }
         let count = Int(received[consumed]) << 8 | Int(received[consumed + 1])
         guard count > ChaChaPoly.tagByteCount else { throw .badLength(count) }
         guard let frame = take(2 + count)?.dropFirst(2) else { return nil }
         let plain: [UInt8]
         do throws(NoiseError) {
-            plain = try receiving?.open(Array(frame)) ?? []
+            plain = try receiving?.decrypt(Array(frame)) ?? []
             if let messages = receiving?.messages, messages % LinkSpecification.framesPerKey == 0 {
                 receiving?.rekey()
             }
@@ -376,13 +380,13 @@ package struct LinkMachine: ~Copyable {
     }
 
     private mutating func readFrame(_ events: inout [Event]) throws(LinkError) -> Bool {
-        guard let (bytes, hasMore) = try openFrame() else { return false }
+        guard let (bytes, hasMore) = try decryptFrame() else { return false }
         partial += bytes
         guard partial.count <= LinkSpecification.messageBytesMax else {
             throw .badLength(partial.count)
         }
         if !hasMore {
-            events.append(.message(try packing?.unpack(partial) ?? partial))
+            events.append(.message(try compressor?.decompress(partial) ?? partial))
             partial = []
         }
         return true
@@ -390,33 +394,33 @@ package struct LinkMachine: ~Copyable {
 
     /// Compresses a message if that was negotiated, and encrypts it into one or more frames. A flag
     /// in each frame says whether more follow.
-    package mutating func seal(_ message: [UInt8]) throws(LinkError) -> [UInt8] {
+    package mutating func encrypt(_ message: [UInt8]) throws(LinkError) -> [UInt8] {
         guard phase == .open else { throw .unexpected("a message before the handshake") }
         guard message.count <= LinkSpecification.messageBytesMax else {
             throw .badLength(message.count)
         }
-        let message = packing?.pack(message) ?? message
+        let message = compressor?.compress(message) ?? message
         var out: [UInt8] = []
         out.reserveCapacity(message.count + 64)
         var offset = 0
         repeat {
             let count = min(LinkSpecification.fragmentBytesMax, message.count - offset)
             let hasMore = offset + count < message.count
-            try seal(message[offset..<offset + count], hasMore: hasMore, into: &out)
+            try encrypt(message[offset..<offset + count], hasMore: hasMore, into: &out)
             offset += count
         } while offset < message.count
         return out
     }
 
-    private mutating func seal(
+    private mutating func encrypt(
         _ frame: ArraySlice<UInt8>, hasMore: Bool, into out: inout [UInt8]
     ) throws(LinkError) {
         let plain: [UInt8] = [hasMore ? 1 : 0] + frame
         do throws(NoiseError) {
-            let sealed = try sending?.seal(plain) ?? []
-            out.append(UInt8(truncatingIfNeeded: sealed.count >> 8))
-            out.append(UInt8(truncatingIfNeeded: sealed.count))
-            out += sealed
+            let ciphertext = try sending?.encrypt(plain) ?? []
+            out.append(UInt8(truncatingIfNeeded: ciphertext.count >> 8))
+            out.append(UInt8(truncatingIfNeeded: ciphertext.count))
+            out += ciphertext
             if let messages = sending?.messages, messages % LinkSpecification.framesPerKey == 0 {
                 sending?.rekey()
             }

@@ -13,32 +13,33 @@ struct RootSender {
     /// Why the connection ends after the last frame.
     let outcome: LinkError
     private var head: ArraySlice<UInt8>
-    private var list: ArraySlice<UInt8>
+    private var allowlist: ArraySlice<UInt8>
 
     init(_ root: RootDocument, to hello: LinkHello, provenKey: Bytes32?, wireVersion: UInt8) {
         var writer = WireWriter()
         writer.long(root.encoded)
-        writer.u32(UInt32(clamping: root.honours.encoded.count))
+        writer.u32(UInt32(clamping: root.allowlist.encoded.count))
         head = LinkMessage.root(writer.bytes).encoded[...]
         if wireVersion >= LinkSpecification.largeRootVersion
-            || root.honours.count <= Honours.legacyCountMax
+            || root.allowlist.count <= Allowlist.legacyCountMax
         {
-            (list, outcome) = (root.honours.encoded[...], .rootIsOlder(hello.rootVersion))
+            (allowlist, outcome) = (root.allowlist.encoded[...], .rootIsOlder(hello.rootVersion))
         } else {
             // The length alone makes the peer report the cause, and saves a download at each dial.
-            let shown: Certificate? = try? Certificate(decoding: hello.certificate, root: root)
-            let ticket: Ticket? = shown?.linkKey == provenKey ? shown?.ticket : nil
+            let certificate: Certificate? = try? Certificate(
+                decoding: hello.certificate, root: root)
+            let ticket: Ticket? = certificate?.linkKey == provenKey ? certificate?.ticket : nil
             let name: String = ticket.map { "\($0.site)/\($0.node)" } ?? "the peer"
-            (list, outcome) = ([], .rootTooLarge(peer: name, program: hello.version))
+            (allowlist, outcome) = ([], .rootTooLarge(peer: name, program: hello.version))
         }
     }
 
-    var hasMore: Bool { !head.isEmpty || !list.isEmpty }
+    var hasMore: Bool { !head.isEmpty || !allowlist.isEmpty }
 
     mutating func nextFrame() -> [UInt8] {
         let first: ArraySlice<UInt8> = head.prefix(Self.frameByteCount)
-        let second: ArraySlice<UInt8> = list.prefix(Self.frameByteCount - first.count)
-        (head, list) = (head.dropFirst(first.count), list.dropFirst(second.count))
+        let second: ArraySlice<UInt8> = allowlist.prefix(Self.frameByteCount - first.count)
+        (head, allowlist) = (head.dropFirst(first.count), allowlist.dropFirst(second.count))
         return Array(first) + second
     }
 }
@@ -59,7 +60,7 @@ struct RootReceiver {
     mutating func append(_ frame: ArraySlice<UInt8>) throws(LinkError) -> Bool {
         let before: Int = bytes.count
         bytes += frame
-        guard bytes.count <= 1 + RootDocument.carriedBytesMax else { throw .badLength(bytes.count) }
+        guard bytes.count <= 1 + RootDocument.bundleBytesMax else { throw .badLength(bytes.count) }
         if before < Self.headByteCountMax, bytes.count >= Self.headByteCountMax { try verifyHead() }
         return bytes.count / RootSender.frameByteCount > before / RootSender.frameByteCount
     }
@@ -67,7 +68,7 @@ struct RootReceiver {
     func finish() throws(LinkError) -> RootDocument {
         let carried: [UInt8] = try payload()
         let root: RootDocument
-        do throws(TrustError) { root = try RootDocument(carried: carried, of: own.meshID) } catch {
+        do throws(TrustError) { root = try RootDocument(bundle: carried, of: own.meshID) } catch {
             throw .root("\(error)")
         }
         guard own.isSucceeded(by: root) else { throw Self.notASuccessor }
@@ -82,7 +83,7 @@ struct RootReceiver {
             let chain: [UInt8] = try reader.long("root document", limit: RootDocument.chainBytesMax)
             root = try RootDocument(decoding: chain, of: own.meshID)
         } catch { throw .root("\(error)") }
-        guard own.lacks(root) else { throw Self.notASuccessor }
+        guard own.isBehind(root) else { throw Self.notASuccessor }
     }
 
     private func payload() throws(LinkError) -> [UInt8] {

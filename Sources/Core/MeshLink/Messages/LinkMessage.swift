@@ -62,9 +62,9 @@ package enum LinkMessage: Hashable, Sendable {
     /// Flow control: how many unprocessed bytes of records may be in flight to the sender.
     case window(UInt32)
     /// Requests an acknowledgement that the receiver, or the centre, has stored a log.
-    case want([UInt8])
+    case ackRequest([UInt8])
     /// A server's signed acknowledgement that it has stored a log.
-    case holding([UInt8])
+    case ack([UInt8])
     /// Requests a transfer of some of the receiver's rights to decrement a bounded counter.
     case rights([UInt8])
     /// The same request between servers that are not linked.
@@ -115,8 +115,8 @@ package enum LinkMessage: Hashable, Sendable {
 
     package enum KeyRefusal: UInt8, Sendable {
         /// No key with that ID is in escrow for the requester.
-        case notKept = 1
-        case operatorsWord = 2
+        case notInEscrow = 1
+        case needsApproval = 2
     }
 
     enum Tag: UInt8 {
@@ -147,8 +147,8 @@ package enum LinkMessage: Hashable, Sendable {
         case key = 54
         case noKey = 56
         case window = 58
-        case want = 60
-        case holding = 62
+        case ackRequest = 60
+        case ack = 62
         case rights = 64
         case report = 66
         case metered = 68
@@ -203,8 +203,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .key(let key): Self.put(&writer, .key) { $0.append(key) }
         case .noKey(let reason): Self.put(&writer, .noKey) { $0.u8(reason.rawValue) }
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }
-        case .want(let bytes): Self.put(&writer, .want) { $0.append(bytes) }
-        case .holding(let bytes): Self.put(&writer, .holding) { $0.append(bytes) }
+        case .ackRequest(let bytes): Self.put(&writer, .ackRequest) { $0.append(bytes) }
+        case .ack(let bytes): Self.put(&writer, .ack) { $0.append(bytes) }
         case .catchingUp(let value): Self.put(&writer, .catchingUp) { $0.u8(value ? 1 : 0) }
         case .centreConfirmed(let scopes):
             Self.put(&writer, .centreConfirmed) { writer in
@@ -213,7 +213,7 @@ package enum LinkMessage: Hashable, Sendable {
                 for scope in scopes { writer.scope(scope) }
             }
         case .stopping: Self.put(&writer, .stopping) { _ in }
-        case .acceptsRights(let does): Self.put(&writer, .acceptsRights) { $0.u8(does ? 1 : 0) }
+        case .acceptsRights(let flag): Self.put(&writer, .acceptsRights) { $0.u8(flag ? 1 : 0) }
         case .routedRights(let bytes): Self.put(&writer, .routedRights) { $0.append(bytes) }
         case .rights(let bytes): Self.put(&writer, .rights) { $0.append(bytes) }
         case .report(let age, let bytes):
@@ -293,7 +293,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .wantKey: self = .wantKey(try reader.bytes32())
         case .key: self = .key(try reader.bytes32())
         case .window: self = .window(try reader.u32())
-        case .want: self = .want(try reader.take(reader.left))
+        case .ackRequest: self = .ackRequest(try reader.take(reader.left))
         case .catchingUp: self = .catchingUp(try reader.boolean("catching up"))
         case .centreConfirmed where reader.left == 0: self = .centreConfirmed(nil)
         case .centreConfirmed:
@@ -312,7 +312,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .referral: self = .referral(try reader.certificates(limit: Self.referralsMax))
         case .addresses: self = .addresses(try reader.bytes32(), try reader.addresses())
         case .relay: self = .relay(try RelayFrame(from: &reader))
-        case .holding: self = .holding(try reader.take(reader.left))
+        case .ack: self = .ack(try reader.take(reader.left))
         case .noKey:
             guard let reason = KeyRefusal(rawValue: try reader.u8()) else {
                 throw .invalid("reason")

@@ -90,9 +90,9 @@ struct Fragmenter {
         transfer.offset = min(
             start + length, transfer.matches?.first?.range.lowerBound ?? message.count)
         let bytes = Array(message[start..<transfer.offset])
-        let history = message[..<start].suffix(PackingSpecification.windowByteCount)
+        let history = message[..<start].suffix(CompressionFormat.windowByteCount)
         guard let frame = codec?.compress(bytes, after: history),
-            bytes.count <= PackingSpecification.contentByteCountMax(frame: frame.count)
+            bytes.count <= CompressionFormat.decompressedSizeMax(frame: frame.count)
         else {
             transfer.ratio = 1
             return .plain(bytes)

@@ -34,8 +34,8 @@ struct Reassembler {
         case .plain(let bytes): try append(bytes, to: slot)
         case .compressed(let frame):
             let bytes = codec?.decompress(
-                frame[...], after: slots[slot].suffix(PackingSpecification.windowByteCount),
-                upTo: PackingSpecification.contentByteCountMax(frame: frame.count))
+                frame[...], after: slots[slot].suffix(CompressionFormat.windowByteCount),
+                upTo: CompressionFormat.decompressedSizeMax(frame: frame.count))
             guard let bytes else { throw .badPacking }
             try append(bytes, to: slot)
         case .blocks(let numbers):

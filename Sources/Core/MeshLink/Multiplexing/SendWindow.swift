@@ -8,8 +8,8 @@ internal import MeshCore
 /// urgent message cannot overtake.
 struct SendWindow {
     private static let initial = 32 << 10
-    private static let least = 8 << 10
-    private static let most = 8 << 20
+    private static let sizeMin = 8 << 10
+    private static let sizeMax = 8 << 20
 
     private struct Probe {
         let offset: Int
@@ -32,7 +32,7 @@ struct SendWindow {
     var isOpen: Bool { inFlight < size }
     var hasRoomForChunk: Bool { inFlight < chunks.size }
     /// Whether a small record may still go out although the window is full.
-    var hasReserve: Bool { inFlight < size + Self.least }
+    var hasReserve: Bool { inFlight < size + Self.sizeMin }
     /// The bytes that one class may send in its turn.
     var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
     /// A full quantum would overshoot the chunks' smaller window, and delay urgent records.
@@ -68,7 +68,7 @@ struct SendWindow {
         }
         // The receiver may leave a small remainder unacknowledged indefinitely.
         if inFlight < MultiplexMessage.acknowledgeAfter { probe = nil }
-        let delivered = min(period.bytes + Self.least, Self.most)
+        let delivered = min(period.bytes + Self.sizeMin, Self.sizeMax)
         size = max(size, delivered)
         if now.since(period.start) >= horizon {
             size = max(delivered, size * 3 / 4)

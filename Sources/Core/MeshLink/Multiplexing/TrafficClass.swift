@@ -18,7 +18,7 @@ enum TrafficClass: Hashable {
         case .commits: self = (try? reader.scope()).map(Self.records) ?? .control
         case .syncTurn, .syncAnswer, .syncEnd: self = .ordered
         case .ping: self = (try? reader.u64()) == LinkMessage.orderedPing ? .ordered : .control
-        default: self = tag == PackingSpecification.contentTag ? .content : .control
+        default: self = tag == CompressionFormat.contentTag ? .content : .control
         }
     }
 
@@ -28,11 +28,11 @@ enum TrafficClass: Hashable {
     /// messages do not wait: they may find a second scope while the first is already streaming.
     static func isBarrier(_ message: [UInt8]) -> Bool {
         // The tags of the parts that start a round; see `SyncProtocol`.
-        let (summary, inStep, scopes): (UInt8, UInt8, UInt8) = (1, 2, 3)
+        let (summary, inSync, scopes): (UInt8, UInt8, UInt8) = (1, 2, 3)
         let part = message.dropFirst().first
         switch message.first.flatMap(LinkMessage.Tag.init) {
         case .syncTurn: return part == summary
-        case .syncAnswer: return part == inStep || part == scopes
+        case .syncAnswer: return part == inSync || part == scopes
         default: return true
         }
     }
@@ -43,6 +43,6 @@ enum TrafficClass: Hashable {
     /// Among bulk classes the lowest rank goes first. Policies precede the records that need them.
     var rank: Int {
         guard case .records(let scope) = self else { return 2 }
-        return scope.isOfMesh ? 0 : 1
+        return scope.isBuiltIn ? 0 : 1
     }
 }

@@ -25,15 +25,18 @@ package struct CipherState: Sendable {
     /// The number of messages encrypted or decrypted so far.
     package var messages: UInt64 { counter }
 
-    mutating func seal(_ plain: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8] {
+    mutating func encrypt(_ plain: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8] {
         guard counter < UInt64.max - 1 else { throw .exhausted }
         defer { counter += 1 }
-        return ChaChaPoly.seal(plain, key: key, counter: counter, authenticating: data)
+        return ChaChaPoly.encrypt(plain, key: key, counter: counter, authenticating: data)
     }
 
-    mutating func open(_ sealed: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8] {
+    mutating func decrypt(_ ciphertext: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8]
+    {
         guard counter < UInt64.max - 1 else { throw .exhausted }
-        guard let plain = ChaChaPoly.open(sealed, key: key, counter: counter, authenticating: data)
+        guard
+            let plain = ChaChaPoly.decrypt(
+                ciphertext, key: key, counter: counter, authenticating: data)
         else { throw .notAuthentic }
         counter += 1
         return plain
@@ -42,8 +45,8 @@ package struct CipherState: Sendable {
     /// Noise's `Rekey` function (§11.3). The counter is not reset.
     mutating func rekey() {
         let zeros = [UInt8](repeating: 0, count: 32)
-        let sealed = ChaChaPoly.seal(zeros, key: key, counter: .max, authenticating: [])
-        if let next = Bytes32(sealed.prefix(32)) { key = next }
+        let ciphertext = ChaChaPoly.encrypt(zeros, key: key, counter: .max, authenticating: [])
+        if let next = Bytes32(ciphertext.prefix(32)) { key = next }
     }
 }
 
@@ -165,13 +168,13 @@ extension NoiseHandshake {
     private mutating func receiveStatic(
         _ message: [UInt8]
     ) throws(NoiseError) -> (Bytes32, [UInt8]) {
-        let sealedCount = 32 + ChaChaPoly.tagByteCount
-        guard message.count >= sealedCount else { throw .truncated }
-        guard let key = Bytes32(try decryptAndHash(Array(message.prefix(sealedCount)))) else {
+        let encryptedCount = 32 + ChaChaPoly.tagByteCount
+        guard message.count >= encryptedCount else { throw .truncated }
+        guard let key = Bytes32(try decryptAndHash(Array(message.prefix(encryptedCount)))) else {
             throw .truncated
         }
         peerKey = key
-        return (key, Array(message.dropFirst(sealedCount)))
+        return (key, Array(message.dropFirst(encryptedCount)))
     }
 
     private mutating func mix(_ own: AgreementKey, _ peer: Bytes32) throws(NoiseError) {
@@ -195,14 +198,14 @@ extension NoiseHandshake {
     }
 
     private mutating func encryptAndHash(_ plain: [UInt8]) throws(NoiseError) -> [UInt8] {
-        let sealed = try cipher?.seal(plain, hash) ?? plain
-        mixHash(sealed)
-        return sealed
+        let ciphertext = try cipher?.encrypt(plain, hash) ?? plain
+        mixHash(ciphertext)
+        return ciphertext
     }
 
-    private mutating func decryptAndHash(_ sealed: [UInt8]) throws(NoiseError) -> [UInt8] {
-        let plain = try cipher?.open(sealed, hash) ?? sealed
-        mixHash(sealed)
+    private mutating func decryptAndHash(_ ciphertext: [UInt8]) throws(NoiseError) -> [UInt8] {
+        let plain = try cipher?.decrypt(ciphertext, hash) ?? ciphertext
+        mixHash(ciphertext)
         return plain
     }
 }

@@ -13,7 +13,7 @@ struct AwayRetry: Sendable {
     /// Resets the backoff when the member becomes unreachable.
     mutating func begin(_ now: Instant, _ tuning: MembershipTuning) {
         tries = 0
-        next = now.advanced(by: tuning.awayPause)
+        next = now.advanced(by: tuning.awayBackoff)
     }
 
     func isDue(_ now: Instant) -> Bool { next <= now }
@@ -22,8 +22,8 @@ struct AwayRetry: Sendable {
     mutating func advance(
         _ now: Instant, _ tuning: MembershipTuning, entropy: inout SeededGenerator
     ) {
-        let pause = min(tuning.awayPause * (1 << tries), tuning.awayPauseMax)
+        let backoff = min(tuning.awayBackoff * (1 << tries), tuning.awayBackoffMax)
         tries = min(tries + 1, 10)
-        next = now.advanced(by: entropy.jittered(pause, by: 0.3))
+        next = now.advanced(by: entropy.jittered(backoff, by: 0.3))
     }
 }

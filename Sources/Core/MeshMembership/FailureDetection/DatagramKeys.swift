@@ -18,7 +18,7 @@ package struct DatagramKeys: Sendable {
 
     private struct Sending: Sendable {
         let key: Bytes32
-        let name: UInt64
+        let keyID: UInt64
         var counter: UInt64 = 0
     }
 
@@ -32,26 +32,26 @@ package struct DatagramKeys: Sendable {
 
     private var sending: [NodeID: Sending] = [:]
     private var receiving: [UInt64: Receiving] = [:]
-    private var names: [NodeID: [UInt64]] = [:]
+    private var keyIDs: [NodeID: [UInt64]] = [:]
 
     package init() {}
 
-    private static func name(_ key: Bytes32) -> UInt64 { Blake2b.hash(key.array).short }
+    private static func keyID(_ key: Bytes32) -> UInt64 { Blake2b.hash(key.array).short }
 
     package func canSend(to node: NodeID) -> Bool { sending[node] != nil }
 
     /// Installs the key that a member has supplied for datagrams to it.
-    package mutating func send(to node: NodeID, under key: Bytes32) {
-        sending[node] = Sending(key: key, name: Self.name(key))
+    package mutating func setSendKey(for node: NodeID, using key: Bytes32) {
+        sending[node] = Sending(key: key, keyID: Self.keyID(key))
     }
 
     /// Installs the key that this node has supplied to a member. The previous key stays valid.
-    package mutating func receive(from node: NodeID, under key: Bytes32) {
-        let name = Self.name(key)
-        receiving[name] = Receiving(key: key, peer: node)
-        var all = (names[node] ?? []) + [name]
+    package mutating func addReceiveKey(for node: NodeID, using key: Bytes32) {
+        let keyID = Self.keyID(key)
+        receiving[keyID] = Receiving(key: key, peer: node)
+        var all = (keyIDs[node] ?? []) + [keyID]
         while all.count > 2 { receiving[all.removeFirst()] = nil }
-        names[node] = all
+        keyIDs[node] = all
     }
 
     /// Drops a key that the member no longer has, because it stopped, left or restarted.
@@ -60,70 +60,70 @@ package struct DatagramKeys: Sendable {
     /// Drops all keys of a member.
     package mutating func forget(_ node: NodeID) {
         sending[node] = nil
-        for name in names.removeValue(forKey: node) ?? [] { receiving[name] = nil }
+        for keyID in keyIDs.removeValue(forKey: node) ?? [] { receiving[keyID] = nil }
     }
 
     /// Encrypts a payload of at most `payloadBytesMax` bytes; nil if there is no key for the
     /// member.
-    package mutating func seal(_ payload: [UInt8], to node: NodeID) -> [UInt8]? {
-        guard var pair = sending[node] else { return nil }
-        pair.counter += 1
-        sending[node] = pair
+    package mutating func encrypt(_ payload: [UInt8], to node: NodeID) -> [UInt8]? {
+        guard var state = sending[node] else { return nil }
+        state.counter += 1
+        sending[node] = state
         var writer = WireWriter(reserving: payload.count + 33)
         writer.u8(MembershipSpecification.version)
-        writer.u64(pair.name)
-        writer.u64(pair.counter)
-        let sealed = ChaChaPoly.seal(
-            payload, key: pair.key, counter: pair.counter, authenticating: writer.bytes)
-        writer.append(sealed)
+        writer.u64(state.keyID)
+        writer.u64(state.counter)
+        let ciphertext = ChaChaPoly.encrypt(
+            payload, key: state.key, counter: state.counter, authenticating: writer.bytes)
+        writer.append(ciphertext)
         return writer.bytes
     }
 
     /// Authenticates and decrypts a datagram, and rejects replays.
-    package mutating func open(
+    package mutating func decrypt(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, payload: [UInt8]) {
-        let least =
-            MembershipSpecification.headerByteCount + MembershipSpecification.sealByteCount
-        guard (least...MembershipSpecification.datagramBytesMax).contains(datagram.count) else {
+        let sizeMin =
+            MembershipSpecification.headerByteCount + MembershipSpecification.tagByteCount
+        guard (sizeMin...MembershipSpecification.datagramBytesMax).contains(datagram.count) else {
             throw .malformed
         }
         var reader = WireReader(datagram)
-        guard (try? reader.u8()) == MembershipSpecification.version, let name = try? reader.u64(),
+        guard (try? reader.u8()) == MembershipSpecification.version, let keyID = try? reader.u64(),
             let counter = try? reader.u64()
         else { throw .malformed }
-        guard var pair = receiving[name] else { throw .unknownKey }
+        guard var state = receiving[keyID] else { throw .unknownKey }
         let header = Array(datagram.prefix(MembershipSpecification.headerByteCount))
-        let sealed = Array(datagram.dropFirst(MembershipSpecification.headerByteCount))
+        let ciphertext = Array(datagram.dropFirst(MembershipSpecification.headerByteCount))
         guard
-            let payload = ChaChaPoly.open(
-                sealed, key: pair.key, counter: counter, authenticating: header)
+            let payload = ChaChaPoly.decrypt(
+                ciphertext, key: state.key, counter: counter, authenticating: header)
         else { throw .notAuthentic }
-        guard Self.isFirst(counter, &pair) else { throw .replayed }
-        receiving[name] = pair
-        return (pair.peer, payload)
+        guard Self.acceptOnce(counter, &state) else { throw .replayed }
+        receiving[keyID] = state
+        return (state.peer, payload)
     }
 
     /// Decrypts a datagram and decodes its payload.
-    mutating func openMessage(
+    mutating func decryptMessage(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, message: ProbeMessage) {
-        let (sender, payload) = try open(datagram)
+        let (sender, payload) = try decrypt(datagram)
         do { return (sender, try ProbeMessage(decoding: payload)) } catch { throw .malformed }
     }
 
-    private static func isFirst(_ counter: UInt64, _ pair: inout Receiving) -> Bool {
-        if counter > pair.highest {
-            let step = counter - pair.highest
-            pair.seen = step < MembershipSpecification.replayWindow ? pair.seen << step | 1 : 1
-            pair.highest = counter
+    private static func acceptOnce(_ counter: UInt64, _ state: inout Receiving) -> Bool {
+        if counter > state.highest {
+            let step = counter - state.highest
+            state.seen = step < MembershipSpecification.replayWindow ? state.seen << step | 1 : 1
+            state.highest = counter
             return true
         }
-        let age = pair.highest - counter
-        guard age < MembershipSpecification.replayWindow, pair.seen & (1 << age) == 0 else {
+        let age = state.highest - counter
+        guard age < MembershipSpecification.replayWindow, state.seen & (1 << age) == 0 else {
             return false
         }
-        pair.seen |= 1 << age
+        state.seen |= 1 << age
         return true
     }
 }

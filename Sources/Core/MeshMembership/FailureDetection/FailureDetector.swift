@@ -166,8 +166,8 @@ struct FailureDetector: Sendable {
         peers.table.siteMembers { member in
             member.state == .alive && !member.isLinked && !peers.canProbe(member)
                 && peers.table.isOverlayNeighbour(member.node)
-                && now.since(member.since) > tuning.strangerMax
-                && !member.wasHeard(within: tuning.strangerMax, now: now)
+                && now.since(member.since) > tuning.unverifiedTimeout
+                && !member.wasHeard(within: tuning.unverifiedTimeout, now: now)
         }
     }
 
@@ -178,7 +178,7 @@ struct FailureDetector: Sendable {
     mutating func probe(
         _ target: NodeID, _ purpose: PendingProbes.Purpose, peers: Peers, now: Instant
     ) -> [Action] {
-        guard let member = peers.table[target], probes.makeRoom(for: target, purpose) else {
+        guard let member = peers.table[target], probes.reserve(for: target, purpose) else {
             return []
         }
         let timeout: Duration = purpose == .urgent ? tuning.urgentTimeout : tuning.timeout
@@ -205,7 +205,7 @@ struct FailureDetector: Sendable {
         let relays = Array(candidates.prefix(tuning.relays))
         probes.setRelays(relays, of: sequence)
         // The link may work where datagrams are blocked.
-        var actions: [Action] = peers.table[target]?.isLinked == true ? [.emit(.ask(target))] : []
+        var actions: [Action] = peers.table[target]?.isLinked == true ? [.emit(.ping(target))] : []
         // The first ping may merely have been lost.
         actions.append(ping(target, sequence))
         let request = ProbeMessage(.pingRequest, sequence, target: target.short)
@@ -313,7 +313,7 @@ struct FailureDetector: Sendable {
 
     /// Sends a rumour to one member: on its link, or else in a ping whose ack is not awaited.
     private mutating func deliver(_ rumour: Rumour, to node: NodeID, table: MemberTable) -> Action {
-        if table[node]?.isLinked == true { return .emit(.tell(node, [rumour])) }
+        if table[node]?.isLinked == true { return .emit(.gossip(node, [rumour])) }
         let sequence: UInt32 = nextSequence()
         return ping(node, sequence, rumours: [rumour])
     }
@@ -369,7 +369,7 @@ struct FailureDetector: Sendable {
         case .timedOut: return dialFailed(node, hostAnswered: false, peers: peers, now: now)
         case .none:
             states[node]?.suspicion.beginDial(now)
-            return [.emit(.reach(node))]
+            return [.emit(.dial(node))]
         }
     }
 

@@ -28,6 +28,6 @@ struct LivenessProof: Sendable {
         guard let latest else { return .expired }
         guard now.since(latest) > tuning.relayTrust else { return .valid }
         guard let challenged, challenged > latest else { return .needsChallenge }
-        return now.since(challenged) <= tuning.proofPatience ? .valid : .expired
+        return now.since(challenged) <= tuning.proofTimeout ? .valid : .expired
     }
 }

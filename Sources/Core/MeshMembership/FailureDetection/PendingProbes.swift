@@ -35,7 +35,7 @@ struct PendingProbes: Sendable {
 
     /// Whether a probe of `target` may start. An urgent probe cancels one of another purpose,
     /// because an ack that is already in flight would prove nothing.
-    mutating func makeRoom(for target: NodeID, _ purpose: Purpose) -> Bool {
+    mutating func reserve(for target: NodeID, _ purpose: Purpose) -> Bool {
         guard let (sequence, running) = pending.first(where: { $0.value.target == target }) else {
             return true
         }

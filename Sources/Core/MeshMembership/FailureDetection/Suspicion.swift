@@ -62,7 +62,7 @@ struct Suspicion: Sendable {
 
     func dial(_ now: Instant, _ tuning: MembershipTuning) -> Dial {
         guard let dialled else { return .none }
-        return now.since(dialled) > tuning.reachMax ? .timedOut : .pending
+        return now.since(dialled) > tuning.dialTimeout ? .timedOut : .pending
     }
 
     mutating func beginDial(_ now: Instant) { dialled = now }

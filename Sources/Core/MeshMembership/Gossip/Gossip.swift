@@ -12,7 +12,7 @@ struct Gossip: Sendable {
 
     init(_ tuning: MembershipTuning) {
         queue = PiggybackQueue(capacity: tuning.rumoursWaiting)
-        retransmitFactor = tuning.retellings
+        retransmitFactor = tuning.retransmitFactor
     }
 
     // MARK: Datagrams
@@ -101,7 +101,7 @@ struct Gossip: Sendable {
         guard let presence = member.presence, let peer = table[sender], peer.isLinked,
             table.isVisible(member, to: peer) || sender == member.node
         else { return [] }
-        return [.tell(sender, [.presence(presence, address: member.routable)])]
+        return [.gossip(sender, [.presence(presence, address: member.routable)])]
     }
 
     /// The state transfer that opens a link.
@@ -130,7 +130,7 @@ struct Gossip: Sendable {
         }
         let size: Int = MembershipSpecification.rumoursMax
         return stride(from: 0, to: rumours.count, by: size).map {
-            .tell(peer.node, Array(rumours[$0..<min($0 + size, rumours.count)]))
+            .gossip(peer.node, Array(rumours[$0..<min($0 + size, rumours.count)]))
         }
     }
 
@@ -138,7 +138,7 @@ struct Gossip: Sendable {
         _ rumour: Rumour, table: MemberTable, to isRecipient: (Member) -> Bool
     ) -> [MembershipEffect] {
         table.linked.filter { table[$0].map(isRecipient) ?? false }.sorted()
-            .map { .tell($0, [rumour]) }
+            .map { .gossip($0, [rumour]) }
     }
 }
 

@@ -57,7 +57,7 @@ package enum Rumour: Hashable, Sendable {
             tag = .away
             Self.accusation(&fields, node, version: version, accuser: accuser)
         case .vouch(let vouch):
-            tag = vouch.word == .silent ? .silence : .vouch
+            tag = vouch.status == .silent ? .silence : .vouch
             fields.append(vouch.encoded)
         }
         writer.u8(tag.rawValue)
@@ -82,9 +82,9 @@ package enum Rumour: Hashable, Sendable {
 
     /// Writes a count and the rumours.
     package static func encode(_ rumours: [Rumour], to writer: inout WireWriter) {
-        let some = rumours.prefix(MembershipSpecification.rumoursMax)
-        writer.u8(UInt8(some.count))
-        for rumour in some { rumour.encode(to: &writer) }
+        let included = rumours.prefix(MembershipSpecification.rumoursMax)
+        writer.u8(UInt8(included.count))
+        for rumour in included { rumour.encode(to: &writer) }
     }
 
     /// Reads a count and that many rumours. Unknown kinds are skipped.
@@ -120,7 +120,9 @@ package enum Rumour: Hashable, Sendable {
                         : .away(node, version, by: accuser))
             case .vouch, .silence:
                 let vouch = try Vouch(from: &fields)
-                guard (vouch.word == .silent) == (tag == .silence) else { throw .invalid("vouch") }
+                guard (vouch.status == .silent) == (tag == .silence) else {
+                    throw .invalid("vouch")
+                }
                 rumours.append(.vouch(vouch))
             }
             try fields.finish()

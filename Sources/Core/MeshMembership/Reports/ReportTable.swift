@@ -6,19 +6,19 @@ internal import MeshCrypto
 /// How often a server publishes health reports, and how long they stay valid.
 package enum ReportTuning {
     /// How often a server samples its own record counts.
-    package static let lookInterval = Duration.seconds(5)
+    package static let sampleInterval = Duration.seconds(5)
     /// The interval between reports while the counts change.
     package static let busyInterval = Duration.seconds(10)
     /// The interval between reports while nothing changes.
     package static let quietInterval = Duration.seconds(30)
     /// Multiplies both intervals in a large site, because every server receives every report.
-    package static let wideFactor = 2
+    package static let largeSiteFactor = 2
     /// A report that follows the same server's previous one sooner than this is dropped.
-    package static let pause = Duration.seconds(1)
+    package static let intervalMin = Duration.seconds(1)
     /// How often received reports are saved for the next start.
-    package static let keepInterval = Duration.seconds(600)
+    package static let saveInterval = Duration.seconds(600)
     /// How soon a report is saved when its counts or health issues have changed.
-    package static let keepChangedInterval = Duration.seconds(60)
+    package static let saveChangedInterval = Duration.seconds(60)
     /// The age up to which a report is current. It allows for two lost reports.
     package static let freshness = Duration.seconds(90)
     /// `busyInterval`, `quietInterval` and `freshness` across a metered link.
@@ -33,61 +33,63 @@ package enum ReportTuning {
 ///
 /// It also estimates each server's replication lag, by comparing the record counts in its report
 /// with periodic samples of the local counts.
-package struct ReportBook: Sendable {
+package struct ReportTable: Sendable {
     package struct Entry: Sendable {
         package let report: ServerReport
         /// When it was issued, according to the age that its relays supplied.
-        package let said: Instant
+        package let issuedAt: Instant
         /// How many records its server lacked, of those that this node had at least five seconds
         /// before the report arrived; nil if that is unknown.
-        package let lacked: UInt64?
+        package let lag: UInt64?
         /// Whether it crossed a metered link on its way here.
         package var isMetered = false
 
         /// Whether the report is recent enough to describe the server's current state.
         package func isFresh(now: Instant) -> Bool {
-            now.since(said) <= (isMetered ? ReportTuning.meteredFreshness : ReportTuning.freshness)
+            now.since(issuedAt)
+                <= (isMetered ? ReportTuning.meteredFreshness : ReportTuning.freshness)
         }
     }
 
     /// The local record counts at one moment.
-    private struct Look {
+    private struct Sample {
         /// Grouped by audience, because an edge server has few of a central server's scopes.
-        let known: [Audience: [Scope: UInt64]]
+        let counts: [Audience: [Scope: UInt64]]
         let at: Instant
 
-        init(_ known: [Scope: UInt64], at now: Instant) {
+        init(_ counts: [Scope: UInt64], at now: Instant) {
             at = now
-            self.known = known.reduce(into: [:]) {
+            self.counts = counts.reduce(into: [:]) {
                 $0[$1.key.audience, default: [:]][$1.key] = $1.value
             }
         }
 
         /// How many of these records a server lacks, according to its report.
-        func lack(of content: ServerReport.Content, in site: String) -> UInt64 {
-            var audiences: Set<Audience> = Set(content.known.keys.map(\.audience))
+        func lag(of content: ServerReport.Content, in site: String) -> UInt64 {
+            var audiences: Set<Audience> = Set(content.recordCounts.keys.map(\.audience))
             // The site does not show a server's groups, so only those that it reports count.
-            if content.isWhole { audiences.formUnion([.all, .site(site)]) }
-            var lack: UInt64 = 0
-            for (scope, count) in audiences.flatMap({ known[$0] ?? [:] }) where !scope.isOfMesh {
-                guard let theirs = content.known[scope] ?? (content.isWhole ? 0 : nil) else {
+            if content.isComplete { audiences.formUnion([.all, .site(site)]) }
+            var lag: UInt64 = 0
+            for (scope, count) in audiences.flatMap({ counts[$0] ?? [:] }) where !scope.isBuiltIn {
+                guard let reported = content.recordCounts[scope] ?? (content.isComplete ? 0 : nil)
+                else {
                     continue
                 }
-                let (sum, overflow) = lack.addingReportingOverflow(count - min(count, theirs))
-                lack = overflow ? .max : sum
+                let (sum, overflow) = lag.addingReportingOverflow(count - min(count, reported))
+                lag = overflow ? .max : sum
             }
-            return lack
+            return lag
         }
     }
 
     private var entries: [NodeID: Entry] = [:]
     /// The servers whose newest report has not been saved.
-    private var unkept: Set<NodeID> = []
-    private var isKeepingDue = false
-    private var nextKeeping: Instant
-    private var newest: Look?
-    private var earlier: Look?
-    private var nextLook: Instant
+    private var unsaved: Set<NodeID> = []
+    private var isSaveDue = false
+    private var nextSave: Instant
+    private var newest: Sample?
+    private var earlier: Sample?
+    private var nextSample: Instant
     /// This server's latest report, and when it was issued.
     package private(set) var own: (report: ServerReport, at: Instant)?
     /// The highest version that this server is known to have used, in any of its processes.
@@ -95,8 +97,8 @@ package struct ReportBook: Sendable {
 
     /// The first sample is due immediately.
     package init(now: Instant) {
-        nextLook = now
-        nextKeeping = now.advanced(by: ReportTuning.keepInterval)
+        nextSample = now
+        nextSave = now.advanced(by: ReportTuning.saveInterval)
     }
 
     /// The newest report of each server.
@@ -105,31 +107,31 @@ package struct ReportBook: Sendable {
     // MARK: This server's reports
 
     /// Returns true once per `sampleInterval`. The caller must then call `recordSample`.
-    package mutating func isLookDue(now: Instant) -> Bool {
-        guard nextLook <= now else { return false }
-        nextLook = now.advanced(by: ReportTuning.lookInterval)
+    package mutating func isSampleDue(now: Instant) -> Bool {
+        guard nextSample <= now else { return false }
+        nextSample = now.advanced(by: ReportTuning.sampleInterval)
         return true
     }
 
     /// Records the local number of records in each scope.
-    package mutating func look(_ known: [Scope: UInt64], now: Instant) {
+    package mutating func recordSample(_ counts: [Scope: UInt64], now: Instant) {
         if let newest { earlier = newest }
-        newest = Look(known, at: now)
+        newest = Sample(counts, at: now)
     }
 
     /// Signs and returns a new report if one is due.
-    package mutating func speak(
+    package mutating func issueIfDue(
         _ content: ServerReport.Content, as identity: Membership.Identity, incarnation: UInt64,
         isLargeSite: Bool, now: Instant
     ) -> ServerReport? {
         if let own {
-            let said = own.report.content
-            let age = now.since(own.at) / (isLargeSite ? ReportTuning.wideFactor : 1)
+            let previous = own.report.content
+            let age = now.since(own.at) / (isLargeSite ? ReportTuning.largeSiteFactor : 1)
             let isDue =
-                said.differsUrgently(from: content) || age >= ReportTuning.quietInterval
-                || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
+                previous.differsUrgently(from: content) || age >= ReportTuning.quietInterval
+                || (age >= ReportTuning.busyInterval && !previous.hasSameCounts(as: content))
             // Peers drop a report that follows within `intervalMin`, and transit shortens the gap.
-            guard isDue, now.since(own.at) >= ReportTuning.pause * 2 else { return nil }
+            guard isDue, now.since(own.at) >= ReportTuning.intervalMin * 2 else { return nil }
         }
         version = max(version, Presence.Version(incarnation: incarnation, counter: 0)).next
         let report = ServerReport(
@@ -139,29 +141,29 @@ package struct ReportBook: Sendable {
     }
 
     /// Continues after the version of an own report that peers have but this process lacks.
-    package mutating func goOn(after report: ServerReport) {
+    package mutating func resume(after report: ServerReport) {
         version = max(version, report.version)
     }
 
     // MARK: Other servers' reports
 
     /// How a received report relates to the stored report of the same server.
-    package enum News: Equatable, Sendable {
+    package enum Classification: Equatable, Sendable {
         case new
-        case known
+        case duplicate
         /// The stored report, given here, is newer.
-        case old(ServerReport)
+        case stale(ServerReport)
         /// It is newer, but follows the stored one within `intervalMin`.
-        case hasty
+        case tooFrequent
     }
 
     /// - Parameter age: how long ago the report was issued.
-    package func news(_ report: ServerReport, age: Duration, now: Instant) -> News {
+    package func classify(_ report: ServerReport, age: Duration, now: Instant) -> Classification {
         guard let entry = entries[report.node] else { return .new }
-        if entry.report.version == report.version { return .known }
-        if entry.report.version > report.version { return .old(entry.report) }
-        let gap = now.advanced(by: .zero - age).since(entry.said)
-        return gap < ReportTuning.pause ? .hasty : .new
+        if entry.report.version == report.version { return .duplicate }
+        if entry.report.version > report.version { return .stale(entry.report) }
+        let gap = now.advanced(by: .zero - age).since(entry.issuedAt)
+        return gap < ReportTuning.intervalMin ? .tooFrequent : .new
     }
 
     /// Stores an authentic report that `classify` found to be new.
@@ -169,56 +171,58 @@ package struct ReportBook: Sendable {
     /// - Parameters:
     ///   - site: the site of the report's server.
     ///   - age: how long ago the report was issued.
-    package mutating func hear(
+    package mutating func insert(
         _ report: ServerReport, ofSite site: String, age: Duration, isMetered: Bool = false,
         now: Instant
     ) {
         if let before = entries[report.node]?.report.content,
             !before.hasSameCounts(as: report.content) || !before.hasSameHealth(as: report.content)
         {
-            nextKeeping = min(nextKeeping, now.advanced(by: ReportTuning.keepChangedInterval))
+            nextSave = min(nextSave, now.advanced(by: ReportTuning.saveChangedInterval))
         }
         entries[report.node] = Entry(
-            report: report, said: now.advanced(by: .zero - age),
-            lacked: settled(now)?.lack(of: report.content, in: site), isMetered: isMetered)
-        unkept.insert(report.node)
+            report: report, issuedAt: now.advanced(by: .zero - age),
+            lag: baseline(now)?.lag(of: report.content, in: site), isMetered: isMetered)
+        unsaved.insert(report.node)
     }
 
     /// Marks a restored report as metered, because that flag is not saved with it.
     package mutating func markMetered(_ node: NodeID) { entries[node]?.isMetered = true }
 
     /// Restores a report that an earlier process saved.
-    package mutating func recall(_ report: ServerReport, age: Duration, now: Instant) {
+    package mutating func restore(_ report: ServerReport, age: Duration, now: Instant) {
         guard entries[report.node] == nil else { return }
         entries[report.node] = Entry(
-            report: report, said: now.advanced(by: .zero - age), lacked: nil)
+            report: report, issuedAt: now.advanced(by: .zero - age), lag: nil)
     }
 
     /// Has an unreachable server's last report saved promptly, because no newer one will follow
     /// soon.
-    package mutating func lost(_ node: NodeID) { if unkept.contains(node) { isKeepingDue = true } }
+    package mutating func markUnreachable(_ node: NodeID) {
+        if unsaved.contains(node) { isSaveDue = true }
+    }
 
     /// Returns the unsaved reports, sorted by node, if it is time to save them.
-    package mutating func takeUnkept(now: Instant, isStopping: Bool = false) -> [Entry] {
-        guard isStopping || isKeepingDue || nextKeeping <= now else { return [] }
-        (isKeepingDue, nextKeeping) = (false, now.advanced(by: ReportTuning.keepInterval))
-        defer { unkept = [] }
-        return unkept.sorted().compactMap { entries[$0] }
+    package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> [Entry] {
+        guard isStopping || isSaveDue || nextSave <= now else { return [] }
+        (isSaveDue, nextSave) = (false, now.advanced(by: ReportTuning.saveInterval))
+        defer { unsaved = [] }
+        return unsaved.sorted().compactMap { entries[$0] }
     }
 
     package mutating func forget(_ node: NodeID) { entries[node] = nil }
 
     /// How many of the current local records a server lacked in its last report, which is its lag
     /// while it is unreachable. Nil if there is no report or no sample.
-    package func lack(of node: NodeID, inSite site: String) -> UInt64? {
+    package func lag(of node: NodeID, inSite site: String) -> UInt64? {
         guard let entry = entries[node], let newest else { return nil }
-        return newest.lack(of: entry.report.content, in: site)
+        return newest.lag(of: entry.report.content, in: site)
     }
 
     /// The newest sample that is old enough for its records to have reached the other servers. Just
     /// after startup, it is the oldest sample.
-    private func settled(_ now: Instant) -> Look? {
-        let looks = [newest, earlier].compactMap(\.self)
-        return looks.first { now.since($0.at) >= ReportTuning.lookInterval } ?? looks.last
+    private func baseline(_ now: Instant) -> Sample? {
+        let samples = [newest, earlier].compactMap(\.self)
+        return samples.first { now.since($0.at) >= ReportTuning.sampleInterval } ?? samples.last
     }
 }

@@ -8,49 +8,51 @@ package import MeshCrypto
 /// The article `ServerReports` specifies the layout.
 package struct ServerReport: Hashable, Sendable {
     /// The wire code of a health issue. It is not an enum, because later releases may add codes.
-    package struct Trouble: Hashable, Comparable, Sendable {
+    package struct HealthCode: Hashable, Comparable, Sendable {
         package let rawValue: UInt8
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// Its disk is full, so it refuses writes.
-        package static let diskFull = Trouble(rawValue: 1)
-        package static let diskLow = Trouble(rawValue: 2)
+        package static let diskFull = HealthCode(rawValue: 1)
+        package static let diskLow = HealthCode(rawValue: 2)
         /// Most of its peers agree that its clock is wrong.
-        package static let clockWrong = Trouble(rawValue: 3)
+        package static let clockWrong = HealthCode(rawValue: 3)
         /// It has corrupt records that must be fetched again from a peer.
-        package static let damaged = Trouble(rawValue: 4)
+        package static let corrupt = HealthCode(rawValue: 4)
         /// Another server runs with its keys: its disk was copied.
-        package static let copied = Trouble(rawValue: 5)
+        package static let copied = HealthCode(rawValue: 5)
         /// One of its seed addresses does not respond.
-        package static let seedSilent = Trouble(rawValue: 6)
+        package static let seedSilent = HealthCode(rawValue: 6)
         /// Records written at its site are stuck on their way to the centre.
-        package static let unsent = Trouble(rawValue: 7)
+        package static let unsent = HealthCode(rawValue: 7)
         /// It has lacked records of other servers for too long.
-        package static let behind = Trouble(rawValue: 8)
+        package static let behind = HealthCode(rawValue: 8)
         /// A disk operation has exceeded its deadline and has not returned.
-        package static let diskStalled = Trouble(rawValue: 9)
+        package static let diskStalled = HealthCode(rawValue: 9)
         /// Its file system refuses every write.
-        package static let diskReadOnly = Trouble(rawValue: 10)
+        package static let diskReadOnly = HealthCode(rawValue: 10)
         /// Its TLS certificate expires within `ReportTuning.certificateWarning`.
-        package static let certificateExpiring = Trouble(rawValue: 11)
-        package static let certificateExpired = Trouble(rawValue: 12)
+        package static let certificateExpiring = HealthCode(rawValue: 11)
+        package static let certificateExpired = HealthCode(rawValue: 12)
         /// It cannot connect to `Content.blockedNeighbour`.
-        package static let linkBlocked = Trouble(rawValue: 13)
+        package static let linkBlocked = HealthCode(rawValue: 13)
         /// It has run out of file descriptors.
-        package static let noDescriptors = Trouble(rawValue: 14)
+        package static let noDescriptors = HealthCode(rawValue: 14)
         /// It cannot delete records whose time to live has passed.
-        package static let expiryFailed = Trouble(rawValue: 15)
+        package static let expiryFailed = HealthCode(rawValue: 15)
         /// It lists a file whose content was deleted.
-        package static let fileMissing = Trouble(rawValue: 16)
+        package static let fileMissing = HealthCode(rawValue: 16)
         /// All codes that this release knows.
-        package static let all: [Trouble] = [
-            diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
+        package static let all: [HealthCode] = [
+            diskFull, diskLow, clockWrong, corrupt, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
             noDescriptors, expiryFailed, fileMissing,
         ]
 
-        package static func < (lhs: Trouble, rhs: Trouble) -> Bool { lhs.rawValue < rhs.rawValue }
+        package static func < (lhs: HealthCode, rhs: HealthCode) -> Bool {
+            lhs.rawValue < rhs.rawValue
+        }
     }
 
     /// The size of the disk that stores a server's records, in bytes.
@@ -70,11 +72,11 @@ package struct ServerReport: Hashable, Sendable {
         /// Nil if the disk could not be queried.
         package var disk: Disk?
         /// Sorted and without duplicates.
-        package var troubles: [Trouble] = []
+        package var healthCodes: [HealthCode] = []
         /// The number of records that it knows in each scope, including superseded ones.
-        package var known: [Scope: UInt64] = [:]
+        package var recordCounts: [Scope: UInt64] = [:]
         /// Whether `recordCounts` lists every scope in which it has records.
-        package var isWhole = true
+        package var isComplete = true
         /// Its site's records that the centre has not confirmed; nil if it does not know.
         package var unsent: PendingRecords?
         /// The highest wire version that the server supports; nil before wire version 3.
@@ -95,7 +97,7 @@ package struct ServerReport: Hashable, Sendable {
 
         /// Whether both show the same health issues.
         package func hasSameHealth(as other: Content) -> Bool {
-            troubles == other.troubles && isBackupOverdue == other.isBackupOverdue
+            healthCodes == other.healthCodes && isBackupOverdue == other.isBackupOverdue
                 && issues.elementsEqual(other.issues) {
                     $0.code == $1.code && $0.subject == $1.subject
                 }
@@ -108,7 +110,7 @@ package struct ServerReport: Hashable, Sendable {
 
         /// Whether both show the same replication progress.
         package func hasSameCounts(as other: Content) -> Bool {
-            known == other.known && unsent?.count == other.unsent?.count
+            recordCounts == other.recordCounts && unsent?.count == other.unsent?.count
         }
     }
 
@@ -124,7 +126,7 @@ package struct ServerReport: Hashable, Sendable {
     private static let relay = Scope(namespace: "_relay", audience: .all)
     private static let unsentCount = Scope(namespace: "_unsent", audience: .all)
     private static let unsentSeconds = Scope(namespace: "_unsent-age", audience: .all)
-    private static let troublesMax = 32
+    private static let healthCodesMax = 32
     private static let formatVersion: UInt8 = 1
 
     /// The server that signed the report.
@@ -152,10 +154,10 @@ package struct ServerReport: Hashable, Sendable {
         writer.short(content.program.utf8)
         writer.u64(content.disk?.free ?? 0)
         writer.u64(content.disk?.total ?? 0)
-        writer.count(content.troubles.count)
-        for trouble in content.troubles { writer.u8(trouble.rawValue) }
-        writer.u8(content.isWhole ? 1 : 0)
-        var counts = content.known
+        writer.count(content.healthCodes.count)
+        for code in content.healthCodes { writer.u8(code.rawValue) }
+        writer.u8(content.isComplete ? 1 : 0)
+        var counts = content.recordCounts
         if content.declinesRelay { counts[relay] = 0 }
         if let unsent = content.unsent {
             counts[unsentCount] = unsent.count
@@ -188,41 +190,41 @@ package struct ServerReport: Hashable, Sendable {
         let (free, total) = (try reader.u64(), try reader.u64())
         guard free <= total else { throw .invalid("disk") }
         if total > 0 { content.disk = Disk(free: free, total: total) }
-        for _ in 0..<(try reader.count("troubles", limit: Self.troublesMax)) {
-            let trouble = Trouble(rawValue: try reader.u8())
-            if let last = content.troubles.last, last >= trouble { throw .unordered("troubles") }
-            content.troubles.append(trouble)
+        for _ in 0..<(try reader.count("troubles", limit: Self.healthCodesMax)) {
+            let code = HealthCode(rawValue: try reader.u8())
+            if let last = content.healthCodes.last, last >= code { throw .unordered("troubles") }
+            content.healthCodes.append(code)
         }
         let flag = try reader.u8()
         guard flag <= 1 else { throw .invalid("whole") }
-        content.isWhole = flag == 1
+        content.isComplete = flag == 1
         var last: Scope?
         for _ in 0..<(try reader.count("scopes", limit: Self.scopesMax)) {
             let scope = try reader.scope()
             if let last, last >= scope { throw .unordered("scopes") }
-            content.known[scope] = try reader.u64()
+            content.recordCounts[scope] = try reader.u64()
             last = scope
         }
-        if let count = content.known[Self.unsentCount],
-            let seconds = content.known[Self.unsentSeconds].flatMap({ UInt32(exactly: $0) })
+        if let count = content.recordCounts[Self.unsentCount],
+            let seconds = content.recordCounts[Self.unsentSeconds].flatMap({ UInt32(exactly: $0) })
         {
             content.unsent = PendingRecords(count: count, age: .seconds(seconds))
-            content.known[Self.unsentCount] = nil
-            content.known[Self.unsentSeconds] = nil
+            content.recordCounts[Self.unsentCount] = nil
+            content.recordCounts[Self.unsentSeconds] = nil
         }
-        content.declinesRelay = content.known[Self.relay] == 0
-        if content.declinesRelay { content.known[Self.relay] = nil }
-        if let version = content.known[Self.wire].flatMap({ UInt8(exactly: $0) }) {
+        content.declinesRelay = content.recordCounts[Self.relay] == 0
+        if content.declinesRelay { content.recordCounts[Self.relay] = nil }
+        if let version = content.recordCounts[Self.wire].flatMap({ UInt8(exactly: $0) }) {
             content.wireVersion = version
-            content.known[Self.wire] = nil
+            content.recordCounts[Self.wire] = nil
         }
-        if let flag = content.known[Self.backup], flag <= 1 {
+        if let flag = content.recordCounts[Self.backup], flag <= 1 {
             content.isBackupOverdue = flag == 1
-            content.known[Self.backup] = nil
+            content.recordCounts[Self.backup] = nil
         }
-        content.certificateExpiry = content.known.removeValue(forKey: Self.tls)
-        content.blockedNeighbour = content.known.removeValue(forKey: Self.blocked)
-        content.issues = [ReportedIssue](removingFrom: &content.known)
+        content.certificateExpiry = content.recordCounts.removeValue(forKey: Self.tls)
+        content.blockedNeighbour = content.recordCounts.removeValue(forKey: Self.blocked)
+        content.issues = [ReportedIssue](removingFrom: &content.recordCounts)
         self.content = content
         signature = try reader.signature()
         try reader.finish()

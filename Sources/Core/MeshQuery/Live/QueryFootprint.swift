@@ -37,7 +37,7 @@ package struct QueryFootprint: Sendable {
     }
 
     private static func comparisons(in use: FieldUse) -> Int {
-        guard let test: Test = use.test else { return 1 }
+        guard let test: FieldTest = use.test else { return 1 }
         switch test {
         case .matches(let pattern, _): return 1 + pattern.utf8.count
         case .contains(let pattern): return 1 + pattern.text.utf8.count
@@ -80,7 +80,7 @@ package struct QueryFootprint: Sendable {
     }
 
     private func verdict(on row: IndexedRow, _ matcher: RowMatcher) -> RowMatcher.Verdict {
-        guard words.allSatisfy({ word in row.texts.contains { $0.hasRun(word) } }) else {
+        guard words.allSatisfy({ word in row.texts.contains { $0.containsBytes(word) } }) else {
             return .no
         }
         let ceiling: RowMatcher.Verdict = query.text == nil && query.join == nil ? .yes : .maybe

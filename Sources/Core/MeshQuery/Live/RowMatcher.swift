@@ -63,7 +63,7 @@ package struct RowMatcher {
     }
 
     private func verdict(
-        of test: Test, on cell: Cell, kind: IndexDefinition.Kind, isBytewise: Bool
+        of test: FieldTest, on cell: Cell, kind: IndexDefinition.Kind, isBytewise: Bool
     ) -> Verdict {
         let value: Scalar = cell.value
         switch test {
@@ -86,12 +86,12 @@ package struct RowMatcher {
             return compare(value, operand, isBytewise: isBytewise).map { Verdict(order.holds($0)) }
                 ?? .maybe
         case .begins(let prefix):
-            return Verdict(value.isText && value.words.utf8.starts(with: prefix.utf8))
+            return Verdict(value.isText && value.plainText.utf8.starts(with: prefix.utf8))
         case .matches(let pattern, let ignoresCase):
             guard case .text(let text) = value else { return value.isNumber ? .maybe : .no }
             return Self.mayBe(text, like: pattern, ignoresCase: ignoresCase) ? .maybe : .no
         case .contains(let pattern):
-            return Verdict(value.isText && pattern.isFound(in: value.words))
+            return Verdict(value.isText && pattern.isFound(in: value.plainText))
         case .exists(let isWanted): return Verdict((cell.shape != .missing) == isWanted)
         case .isNull: return Verdict([.missing, .null, .invalid].contains(cell.shape))
         case .isInvalid: return Verdict(cell.shape == .invalid)
@@ -109,7 +109,7 @@ package struct RowMatcher {
         let bytes: [UInt8] = Array(text.utf8)
         let parts: [ArraySlice<UInt8>] = Array(pattern.utf8)
             .split(omittingEmptySubsequences: false) { "*%_\\".utf8.contains($0) }
-        return bytes.starts(with: parts[0]) && parts.allSatisfy { bytes.hasRun($0) }
+        return bytes.starts(with: parts[0]) && parts.allSatisfy { bytes.containsBytes($0) }
     }
 
     /// Null sorts first, then numbers and booleans, then text.
@@ -132,7 +132,7 @@ package struct RowMatcher {
 }
 
 extension [UInt8] {
-    package func hasRun(_ run: ArraySlice<UInt8>) -> Bool {
+    package func containsBytes(_ run: ArraySlice<UInt8>) -> Bool {
         guard let first = run.first else { return true }
         return indices.contains { self[$0] == first && self[$0...].starts(with: run) }
     }
@@ -149,7 +149,7 @@ extension Scalar {
     }
 }
 
-extension Test.Order {
+extension FieldTest.Comparison {
     fileprivate func holds(_ sign: Int) -> Bool {
         switch self {
         case .less: sign < 0

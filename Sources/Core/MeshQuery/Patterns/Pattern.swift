@@ -8,18 +8,18 @@ package struct Pattern: Hashable, Sendable {
     package let text: String
     private let program: RE2Program
 
-    package init(_ text: String) throws(QueryRefusal) {
+    package init(_ text: String) throws(QueryError) {
         guard text.utf8.count <= Self.byteCountMax else {
-            throw QueryRefusal("a regular expression can have at most \(Self.byteCountMax) bytes")
+            throw QueryError("a regular expression can have at most \(Self.byteCountMax) bytes")
         }
         self.text = text
-        do throws(QueryRefusal) {
+        do throws(QueryError) {
             let translation = try PatternTranslator.translate(text)
             guard let plain = translation.plain else {
-                throw QueryRefusal("lookahead is not supported in queries")
+                throw QueryError("lookahead is not supported in queries")
             }
             program = try RE2Program(translation.flags + plain.searchSource)
-        } catch { throw QueryRefusal("'\(text)': \(error)") }
+        } catch { throw QueryError("'\(text)': \(error)") }
     }
 
     /// Whether the expression matches any part of a text.

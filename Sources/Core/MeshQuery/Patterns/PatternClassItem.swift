@@ -37,8 +37,8 @@ enum PatternClassItem {
     }
 
     /// Reads what follows a backslash.
-    init(escape rest: inout Substring.UnicodeScalarView) throws(QueryRefusal) {
-        guard let letter = rest.popFirst() else { throw QueryRefusal("ends with '\\'") }
+    init(escape rest: inout Substring.UnicodeScalarView) throws(QueryError) {
+        guard let letter = rest.popFirst() else { throw QueryError("ends with '\\'") }
         switch letter {
         case "d", "D", "w", "W": self = .set("\\\(letter)")
         case "s": self.init(Self.spaces)
@@ -55,14 +55,14 @@ enum PatternClassItem {
         case "0" where !("0"..."9").contains(rest.first ?? " "): self = .single(0)
         case "c":
             guard let next = rest.popFirst(), next.isASCII, next.properties.isAlphabetic else {
-                throw QueryRefusal("'\\c' must be followed by a letter")
+                throw QueryError("'\\c' must be followed by a letter")
             }
             self = .single(next.value % 32)
         case "x": self = .single(try Self.hex(&rest, digits: 2))
         case "u": self = .single(try Self.codePoint(&rest))
-        case "1"..."9", "k": throw QueryRefusal("backreferences are not supported")
+        case "1"..."9", "k": throw QueryError("backreferences are not supported")
         case "a"..."z", "A"..."Z", "0":
-            throw QueryRefusal("the escape '\\\(letter)' is not supported")
+            throw QueryError("the escape '\\\(letter)' is not supported")
         default: self = .single(letter.value)
         }
     }
@@ -76,18 +76,18 @@ enum PatternClassItem {
 
     private static func hex(
         _ rest: inout Substring.UnicodeScalarView, digits count: Int
-    ) throws(QueryRefusal) -> UInt32 {
+    ) throws(QueryError) -> UInt32 {
         let digits = rest.prefix(count)
         guard digits.count == count, digits.allSatisfy(\.properties.isASCIIHexDigit),
             let value = UInt32(String(digits), radix: 16), value <= 0x10ffff
-        else { throw QueryRefusal("an escape is not like \\xE9, \\u00E9 or \\u{1F600}") }
+        else { throw QueryError("an escape is not like \\xE9, \\u00E9 or \\u{1F600}") }
         rest = rest.dropFirst(count)
         return value
     }
 
     private static func codePoint(
         _ rest: inout Substring.UnicodeScalarView
-    ) throws(QueryRefusal) -> UInt32 {
+    ) throws(QueryError) -> UInt32 {
         if var digits = braced(&rest) { return try hex(&digits, digits: digits.count) }
         let high = try hex(&rest, digits: 4)
         var after = rest.dropFirst(2)
@@ -100,15 +100,15 @@ enum PatternClassItem {
 
     private static func property(
         _ rest: inout Substring.UnicodeScalarView
-    ) throws(QueryRefusal) -> Substring {
+    ) throws(QueryError) -> Substring {
         guard let text = braced(&rest).map(Substring.init) else {
-            throw QueryRefusal("a Unicode property is not like \\p{Letter}")
+            throw QueryError("a Unicode property is not like \\p{Letter}")
         }
         let prefix = ["General_Category=", "gc=", "Script=", "sc="].first { text.hasPrefix($0) }
         let name = text.dropFirst(prefix?.count ?? 0)
         // RE2's C leaves out unassigned code points, and ECMA-262's includes them.
         guard name != "C", name.allSatisfy({ $0.isASCII && ($0.isLetter || $0 == "_") }) else {
-            throw QueryRefusal("the Unicode property '\(text)' is not supported")
+            throw QueryError("the Unicode property '\(text)' is not supported")
         }
         return categories[name] ?? name
     }

@@ -59,17 +59,17 @@ struct PatternTranslation {
         branches = [Branch(last: Fragment(source: source, weight: weight))]
     }
 
-    init(branches: [Branch]) throws(QueryRefusal) {
+    init(branches: [Branch]) throws(QueryError) {
         guard branches.count <= Self.branchesMax,
             branches.allSatisfy({ $0.guarded.count <= Self.lookaheadsMax })
-        else { throw QueryRefusal("too complex; use fewer lookaheads") }
+        else { throw QueryError("too complex; use fewer lookaheads") }
         guard branches.allSatisfy({ $0.weight <= Self.weightMax }) else {
-            throw QueryRefusal("too complex; use smaller repeat counts")
+            throw QueryError("too complex; use smaller repeat counts")
         }
         self.branches = branches
     }
 
-    init(anyOf options: [PatternTranslation]) throws(QueryRefusal) {
+    init(anyOf options: [PatternTranslation]) throws(QueryError) {
         let all = options.flatMap(\.branches)
         let plain = all.filter(\.guarded.isEmpty).map(\.last)
         var branches = all.filter { !$0.guarded.isEmpty }
@@ -88,20 +88,20 @@ struct PatternTranslation {
         branches.count == 1 && branches[0].guarded.isEmpty ? branches[0].last : nil
     }
 
-    func followed(by next: PatternTranslation) throws(QueryRefusal) -> PatternTranslation {
+    func followed(by next: PatternTranslation) throws(QueryError) -> PatternTranslation {
         try Self(branches: branches.flatMap { first in next.branches.map(first.followed(by:)) })
     }
 
-    func repeated(least: Int, most: Int?) throws(QueryRefusal) -> PatternTranslation {
-        guard let plain else { throw QueryRefusal("a lookahead cannot be repeated") }
+    func repeated(least: Int, most: Int?) throws(QueryError) -> PatternTranslation {
+        guard let plain else { throw QueryError("a lookahead cannot be repeated") }
         let fragment = Fragment(
             source: "(?:\(plain.source)){\(least),\(most.map(String.init) ?? "")}",
             weight: max(plain.weight, 1) * (most ?? max(least, 1)))
         return try Self(branches: [Branch(last: fragment)])
     }
 
-    func asLookahead(isNegated: Bool) throws(QueryRefusal) -> PatternTranslation {
-        guard let plain else { throw QueryRefusal("lookaheads cannot be nested") }
+    func asLookahead(isNegated: Bool) throws(QueryError) -> PatternTranslation {
+        guard let plain else { throw QueryError("lookaheads cannot be nested") }
         let lookahead = Lookahead(fragment: plain, isNegated: isNegated)
         return try Self(branches: [Branch(guarded: [(Fragment(), lookahead)])])
     }

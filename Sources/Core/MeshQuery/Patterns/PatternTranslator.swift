@@ -12,7 +12,7 @@ struct PatternTranslator {
     /// class, `-` as a literal after an escape, and a repeat count without its `}`.
     private let isLenient: Bool
 
-    static func translate(_ text: String) throws(QueryRefusal) -> PatternTranslation {
+    static func translate(_ text: String) throws(QueryError) -> PatternTranslation {
         var strict = Self(rest: text[...].unicodeScalars, isLenient: false)
         do { return try strict.expression() } catch {
             var lenient = Self(rest: text[...].unicodeScalars, isLenient: true)
@@ -27,17 +27,17 @@ struct PatternTranslator {
         return true
     }
 
-    private mutating func expression() throws(QueryRefusal) -> PatternTranslation {
+    private mutating func expression() throws(QueryError) -> PatternTranslation {
         let flags = take("(?i)") ? "(?i)" : ""
         var translation = try alternation(depth: 0)
-        guard rest.isEmpty else { throw QueryRefusal("')' has no matching '('") }
+        guard rest.isEmpty else { throw QueryError("')' has no matching '('") }
         translation.flags = flags
         return translation
     }
 
-    private mutating func alternation(depth: Int) throws(QueryRefusal) -> PatternTranslation {
+    private mutating func alternation(depth: Int) throws(QueryError) -> PatternTranslation {
         guard depth <= Self.nestingMax else {
-            throw QueryRefusal("groups are nested more than \(Self.nestingMax) deep")
+            throw QueryError("groups are nested more than \(Self.nestingMax) deep")
         }
         var options: [PatternTranslation] = []
         repeat {
@@ -53,7 +53,7 @@ struct PatternTranslator {
 
     private mutating func term(
         _ first: Unicode.Scalar, depth: Int
-    ) throws(QueryRefusal) -> PatternTranslation {
+    ) throws(QueryError) -> PatternTranslation {
         let atom: PatternTranslation
         switch first {
         case "^", "$": return PatternTranslation(String(first))
@@ -65,7 +65,7 @@ struct PatternTranslator {
         case "\\":
             atom = PatternTranslation("[\(try PatternClassItem(escape: &rest).source)]", weight: 1)
         case "*", "+", "?", "{", "}", "]":
-            throw QueryRefusal("'\(first)' must be escaped with '\\' here")
+            throw QueryError("'\(first)' must be escaped with '\\' here")
         default: atom = PatternTranslation(PatternClassItem.single(first.value).source, weight: 1)
         }
         guard let (least, most) = try quantifier() else { return atom }
@@ -74,34 +74,34 @@ struct PatternTranslator {
         return try atom.repeated(least: least, most: most)
     }
 
-    private mutating func group(depth: Int) throws(QueryRefusal) -> PatternTranslation {
+    private mutating func group(depth: Int) throws(QueryError) -> PatternTranslation {
         var isNegated: Bool?
         if take("?=") {
             isNegated = false
         } else if take("?!") {
             isNegated = true
         } else if take("?<=") || take("?<!") {
-            throw QueryRefusal("lookbehind is not supported")
+            throw QueryError("lookbehind is not supported")
         } else if take("?<") || take("?P<") {
             rest = rest.drop { $0.properties.isXIDContinue || $0 == "$" }
-            guard take(">") else { throw QueryRefusal("a group's name must end with '>'") }
+            guard take(">") else { throw QueryError("a group's name must end with '>'") }
         } else if !take("?:"), rest.first == "?" {
-            throw QueryRefusal("flags are not supported, except (?i) at the start")
+            throw QueryError("flags are not supported, except (?i) at the start")
         }
         let inside = try alternation(depth: depth)
-        guard take(")") else { throw QueryRefusal("missing ')'") }
+        guard take(")") else { throw QueryError("missing ')'") }
         guard let isNegated else { return inside }
         return try inside.asLookahead(isNegated: isNegated)
     }
 
-    private mutating func quantifier() throws(QueryRefusal) -> (least: Int, most: Int?)? {
+    private mutating func quantifier() throws(QueryError) -> (least: Int, most: Int?)? {
         if take("*") { return (0, nil) }
         if take("+") { return (1, nil) }
         if take("?") { return (0, 1) }
         guard take("{") else { return nil }
         let inside = rest.prefix { $0 != "}" }
         rest = rest[inside.endIndex...]
-        guard take("}") || isLenient else { throw QueryRefusal("missing '}'") }
+        guard take("}") || isLenient else { throw QueryError("missing '}'") }
         let ends = String(inside).split(separator: ",", omittingEmptySubsequences: false)
         if ends.count <= 2, let least = Int(ends[0]), (0...Self.repeatMax).contains(least) {
             if ends.count == 1 { return (least, least) }
@@ -110,17 +110,17 @@ struct PatternTranslator {
                 return (least, most)
             }
         }
-        throw QueryRefusal(
+        throw QueryError(
             "'{\(String(inside))}' is not like {2} or {2,5}, with counts up to \(Self.repeatMax)")
     }
 
-    private mutating func characterClass() throws(QueryRefusal) -> String {
+    private mutating func characterClass() throws(QueryError) -> String {
         let opening = take("^") ? "[^" : "["
         var items = ""
         while let first = rest.popFirst() {
             if first == "]", !items.isEmpty { return opening + items + "]" }
             if first == "]", !isLenient {
-                guard opening == "[^" else { throw QueryRefusal("'[]' matches nothing") }
+                guard opening == "[^" else { throw QueryError("'[]' matches nothing") }
                 return "(?s:.)"
             }
             let start = try item(first)
@@ -131,17 +131,17 @@ struct PatternTranslator {
             rest = rest.dropFirst(2)
             let end = try item(next)
             if case .single(let low) = start, case .single(let high) = end {
-                guard low <= high else { throw QueryRefusal("a character range is out of order") }
+                guard low <= high else { throw QueryError("a character range is out of order") }
                 items += "-" + end.source
             } else {
                 // As in [\w-.], which Annex B of ECMA-262 reads as three items.
                 items += #"\-"# + end.source
             }
         }
-        throw QueryRefusal("missing ']'")
+        throw QueryError("missing ']'")
     }
 
-    private mutating func item(_ first: Unicode.Scalar) throws(QueryRefusal) -> PatternClassItem {
+    private mutating func item(_ first: Unicode.Scalar) throws(QueryError) -> PatternClassItem {
         guard first == "\\" else { return .single(first.value) }
         return take("b") ? .single(8) : try PatternClassItem(escape: &rest)
     }

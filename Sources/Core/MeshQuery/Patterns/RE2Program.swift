@@ -14,19 +14,19 @@ final class RE2Program: Sendable {
     let memory: Int
     private let program: cre2_program
 
-    init(_ source: String) throws(QueryRefusal) {
+    init(_ source: String) throws(QueryError) {
         var program = cre2_program()
         var status = cre2_too_large
         let memory = Self.memoryLimits.first { limit in
             status = cre2_compile(source, Int64(limit), &program)
             return status != cre2_too_large
         }
-        guard let memory else { throw QueryRefusal("too complex; use smaller repeat counts") }
+        guard let memory else { throw QueryError("too complex; use smaller repeat counts") }
         switch status {
         case cre2_ok: break
-        case cre2_bad_repeat: throw QueryRefusal("repeat counts multiply to more than 1000")
-        case cre2_bad_class: throw QueryRefusal("a Unicode property is unknown or not supported")
-        default: throw QueryRefusal("not a supported regular expression")
+        case cre2_bad_repeat: throw QueryError("repeat counts multiply to more than 1000")
+        case cre2_bad_class: throw QueryError("a Unicode property is unknown or not supported")
+        default: throw QueryError("not a supported regular expression")
         }
         self.memory = memory
         self.program = program

@@ -44,7 +44,7 @@ extension SchemaNode.Strings {
     func mismatch(
         of text: SchemaValue.Text, budget: inout SchemaBudget
     ) throws(SchemaBudget.Exhausted) -> SchemaMismatch? {
-        if length.least > 0 || length.most < text.count {
+        if length.minimum > 0 || length.maximum < text.count {
             try budget.spend(bytes: text.count)
             let count = text.count { $0 & 0xc0 != 0x80 }
             guard length.contains(count) else {

@@ -18,12 +18,12 @@ struct SchemaCompiler {
     /// - Parameter ignoresIdentifiers: whether to skip `$schema` and `$id`, as version 0.1.0 did.
     static func compile(
         _ document: SchemaValue, ignoresIdentifiers: Bool
-    ) throws(QueryRefusal) -> SchemaGraph {
+    ) throws(QueryError) -> SchemaGraph {
         var compiler = Self(ignoresIdentifiers: ignoresIdentifiers)
         _ = try compiler.subschema(document, at: Location())
         let graph = SchemaGraph(
             nodes: compiler.nodes.compactMap { $0 }, references: try compiler.linker.resolve())
-        if let id = graph.endlessNode {
+        if let id = graph.cyclicNode {
             throw compiler.linker.locations[id].refusal(
                 "references form a cycle that never reaches a property or an item")
         }
@@ -34,9 +34,9 @@ struct SchemaCompiler {
 
     private mutating func subschema(
         _ value: SchemaValue, at location: Location
-    ) throws(QueryRefusal) -> ID {
+    ) throws(QueryError) -> ID {
         guard nodes.count < Self.subschemasMax else {
-            throw QueryRefusal("the schema has more than \(Self.subschemasMax) subschemas")
+            throw QueryError("the schema has more than \(Self.subschemasMax) subschemas")
         }
         let outerDialect = dialect
         defer { dialect = outerDialect }
@@ -76,21 +76,21 @@ struct SchemaCompiler {
 
     private func identifier(
         _ name: String, of schema: SchemaValue, at location: Location
-    ) throws(QueryRefusal) -> String? {
+    ) throws(QueryError) -> String? {
         guard !ignoresIdentifiers, let value = schema[name.utf8] else { return nil }
         return try SchemaKeyword(name: name, value: value, owner: location).text()
     }
 
     private mutating func read(
         _ keyword: SchemaKeyword, of id: ID, into keywords: inout SchemaNode.Keywords
-    ) throws(QueryRefusal) {
+    ) throws(QueryError) {
         switch keyword.name {
         case "$schema", "$id": break
         case "$defs", "definitions": _ = try namedSubschemas(keyword)
         case "$anchor", "$dynamicAnchor":
             try linker.addAnchor(keyword.text(), to: id, isDynamic: keyword.name != "$anchor")
-        case "minLength": keywords.strings.length.least = try keyword.count()
-        case "maxLength": keywords.strings.length.most = try keyword.count()
+        case "minLength": keywords.strings.length.minimum = try keyword.count()
+        case "maxLength": keywords.strings.length.maximum = try keyword.count()
         case "pattern": keywords.strings.pattern = try pattern(keyword.text(), at: keyword.owner)
         default:
             if try read(keyword, into: &keywords.general) { return }
@@ -105,7 +105,7 @@ struct SchemaCompiler {
 
     private mutating func read(
         _ keyword: SchemaKeyword, into general: inout SchemaNode.General
-    ) throws(QueryRefusal) -> Bool {
+    ) throws(QueryError) -> Bool {
         switch keyword.name {
         case "type": general.kinds = try keyword.kinds()
         case "enum", "const":
@@ -129,7 +129,7 @@ struct SchemaCompiler {
 
     private func read(
         _ keyword: SchemaKeyword, into numbers: inout SchemaNode.Numbers
-    ) throws(QueryRefusal) -> Bool {
+    ) throws(QueryError) -> Bool {
         switch keyword.name {
         case "minimum": numbers.minimum = try keyword.number()
         case "maximum": numbers.maximum = try keyword.number()
@@ -147,18 +147,18 @@ struct SchemaCompiler {
 
     private mutating func read(
         _ keyword: SchemaKeyword, into arrays: inout SchemaNode.Arrays
-    ) throws(QueryRefusal) -> Bool {
+    ) throws(QueryError) -> Bool {
         switch keyword.name {
-        case "minItems": arrays.length.least = try keyword.count()
-        case "maxItems": arrays.length.most = try keyword.count()
+        case "minItems": arrays.length.minimum = try keyword.count()
+        case "maxItems": arrays.length.maximum = try keyword.count()
         case "uniqueItems": arrays.isUnique = try keyword.flag()
         case "prefixItems": arrays.prefix = try subschemas(keyword)
         case "items" where keyword.value.kind == .array:
             throw keyword.mustBe("one schema (use prefixItems for a tuple)")
         case "items": arrays.items = try subschema(keyword)
         case "contains": arrays.contains = try subschema(keyword)
-        case "minContains": arrays.containsCount.least = try keyword.count()
-        case "maxContains": arrays.containsCount.most = try keyword.count()
+        case "minContains": arrays.containsCount.minimum = try keyword.count()
+        case "maxContains": arrays.containsCount.maximum = try keyword.count()
         case "unevaluatedItems": arrays.unevaluated = try subschema(keyword)
         default: return false
         }
@@ -167,10 +167,10 @@ struct SchemaCompiler {
 
     private mutating func read(
         _ keyword: SchemaKeyword, into objects: inout SchemaNode.Objects
-    ) throws(QueryRefusal) -> Bool {
+    ) throws(QueryError) -> Bool {
         switch keyword.name {
-        case "minProperties": objects.size.least = try keyword.count()
-        case "maxProperties": objects.size.most = try keyword.count()
+        case "minProperties": objects.size.minimum = try keyword.count()
+        case "maxProperties": objects.size.maximum = try keyword.count()
         case "required": objects.required = try keyword.texts()
         case "dependentRequired":
             for member in try keyword.members() {
@@ -195,11 +195,11 @@ struct SchemaCompiler {
         return true
     }
 
-    private mutating func subschema(_ keyword: SchemaKeyword) throws(QueryRefusal) -> ID {
+    private mutating func subschema(_ keyword: SchemaKeyword) throws(QueryError) -> ID {
         try subschema(keyword.value, at: keyword.location)
     }
 
-    private mutating func subschemas(_ keyword: SchemaKeyword) throws(QueryRefusal) -> [ID] {
+    private mutating func subschemas(_ keyword: SchemaKeyword) throws(QueryError) -> [ID] {
         var ids: [ID] = []
         for (index, value) in try keyword.elements().enumerated() {
             ids.append(try subschema(value, at: keyword.location.appending("\(index)".utf8)))
@@ -210,7 +210,7 @@ struct SchemaCompiler {
 
     private mutating func namedSubschemas(
         _ keyword: SchemaKeyword
-    ) throws(QueryRefusal) -> [(name: SchemaValue.Text, schema: ID)] {
+    ) throws(QueryError) -> [(name: SchemaValue.Text, schema: ID)] {
         var named: [(name: SchemaValue.Text, schema: ID)] = []
         for member in try keyword.members() {
             let id = try subschema(member.value, at: keyword.location.appending(member.name))
@@ -221,13 +221,13 @@ struct SchemaCompiler {
 
     private mutating func pattern(
         _ text: String, at location: Location
-    ) throws(QueryRefusal) -> SchemaPattern {
+    ) throws(QueryError) -> SchemaPattern {
         if let known = patterns[Array(text.utf8)] { return known }
         let pattern: SchemaPattern
         do { pattern = try SchemaPattern(text) } catch { throw location.refusal(error.description) }
         patternMemory += pattern.memory
         guard patternMemory <= Self.patternMemoryMax else {
-            throw QueryRefusal("the schema has too many different patterns")
+            throw QueryError("the schema has too many different patterns")
         }
         patterns[Array(text.utf8)] = pattern
         return pattern

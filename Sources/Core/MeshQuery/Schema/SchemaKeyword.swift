@@ -9,42 +9,42 @@ struct SchemaKeyword {
 
     var location: SchemaLinker.Location { owner.appending(name.utf8) }
 
-    func mustBe(_ expected: String) -> QueryRefusal {
+    func mustBe(_ expected: String) -> QueryError {
         owner.refusal("\(name) must be \(expected), not \(value.summary)")
     }
 
-    func text() throws(QueryRefusal) -> String {
+    func text() throws(QueryError) -> String {
         guard case .string(let text) = value else { throw mustBe("a string") }
         return String(decoding: text, as: UTF8.self)
     }
 
-    func flag() throws(QueryRefusal) -> Bool {
+    func flag() throws(QueryError) -> Bool {
         guard case .bool(let flag) = value else { throw mustBe("true or false") }
         return flag
     }
 
-    func number() throws(QueryRefusal) -> SchemaNumber {
+    func number() throws(QueryError) -> SchemaNumber {
         guard case .number(let number) = value else { throw mustBe("a number") }
         return number
     }
 
-    func count() throws(QueryRefusal) -> Int {
+    func count() throws(QueryError) -> Int {
         guard let count = try number().asCount else { throw mustBe("a non-negative integer") }
         return count
     }
 
-    func elements() throws(QueryRefusal) -> [SchemaValue] {
+    func elements() throws(QueryError) -> [SchemaValue] {
         guard case .array(let elements) = value else { throw mustBe("an array") }
         return elements
     }
 
-    func members() throws(QueryRefusal) -> [SchemaValue.Member] {
+    func members() throws(QueryError) -> [SchemaValue.Member] {
         guard case .object(let members) = value else { throw mustBe("an object") }
         return members
     }
 
-    func texts() throws(QueryRefusal) -> [SchemaValue.Text] {
-        try elements().map { element throws(QueryRefusal) in
+    func texts() throws(QueryError) -> [SchemaValue.Text] {
+        try elements().map { element throws(QueryError) in
             guard case .string(let text) = element else {
                 throw owner.refusal("\(name) must list strings, not \(element.summary)")
             }
@@ -52,7 +52,7 @@ struct SchemaKeyword {
         }
     }
 
-    func kinds() throws(QueryRefusal) -> Set<SchemaValue.Kind> {
+    func kinds() throws(QueryError) -> Set<SchemaValue.Kind> {
         let words =
             value.kind == .array
             ? try texts().map { String(decoding: $0, as: UTF8.self) } : [try text()]

@@ -24,9 +24,9 @@ struct SchemaLinker {
             return next
         }
 
-        func refusal(_ reason: String) -> QueryRefusal {
-            let place = String(decoding: pointer, as: UTF8.self)
-            return QueryRefusal(place.isEmpty ? reason : "at \(place): \(reason)")
+        func refusal(_ reason: String) -> QueryError {
+            let path = String(decoding: pointer, as: UTF8.self)
+            return QueryError(path.isEmpty ? reason : "at \(path): \(reason)")
         }
     }
 
@@ -50,10 +50,10 @@ struct SchemaLinker {
     /// Numbers a subschema. With an identifier it starts a new resource, which updates `location`.
     mutating func addSubschema(
         at location: inout Location, identifier: String?
-    ) throws(QueryRefusal) -> ID {
+    ) throws(QueryError) -> ID {
         let id = locations.count
         guard location.pointer.count <= Self.pointerBytesMax else {
-            throw QueryRefusal("the path to a subschema exceeds \(Self.pointerBytesMax) bytes")
+            throw QueryError("the path to a subschema exceeds \(Self.pointerBytesMax) bytes")
         }
         if let identifier {
             guard identifier.utf8.count <= Self.identifierBytesMax else {
@@ -76,7 +76,7 @@ struct SchemaLinker {
         return id
     }
 
-    mutating func addAnchor(_ name: String, to id: ID, isDynamic: Bool) throws(QueryRefusal) {
+    mutating func addAnchor(_ name: String, to id: ID, isDynamic: Bool) throws(QueryError) {
         let anchor = Anchor(resource: locations[id].resource, name: Array(name.utf8))
         guard anchors.updateValue(id, forKey: anchor) ?? id == id else {
             throw locations[id].refusal("the anchor '\(name)' is used twice")
@@ -90,7 +90,7 @@ struct SchemaLinker {
         return references.count - 1
     }
 
-    func resolve() throws(QueryRefusal) -> [SchemaGraph.Reference] {
+    func resolve() throws(QueryError) -> [SchemaGraph.Reference] {
         var resolved: [SchemaGraph.Reference] = []
         for (text, isDynamic, location) in references {
             let (uri, fragment) = location.base.resolving(text)

@@ -58,15 +58,16 @@ struct SchemaMismatch {
     }
 
     var description: String {
-        var place = ""
+        var location = ""
         for step in path.reversed() {
             switch step {
             case .member(let name):
-                place += (place.isEmpty ? "" : ".") + String(decoding: name, as: UTF8.self)
-            case .element(let index): place += (place.isEmpty ? "the value" : "") + "[\(index)]"
+                location += (location.isEmpty ? "" : ".") + String(decoding: name, as: UTF8.self)
+            case .element(let index):
+                location += (location.isEmpty ? "the value" : "") + "[\(index)]"
             }
         }
-        return "\(path.isEmpty ? "the value" : place) \(predicate)"
+        return "\(path.isEmpty ? "the value" : location) \(predicate)"
     }
 
     /// The reason without its subject, such as "is missing".

@@ -33,10 +33,10 @@ final class SchemaNode: Sendable {
 
     /// Limits on a length or count. A schema may set them so that nothing fits.
     struct Bounds: Sendable {
-        var least = 0
-        var most = Int.max
+        var minimum = 0
+        var maximum = Int.max
 
-        func contains(_ count: Int) -> Bool { count >= least && count <= most }
+        func contains(_ count: Int) -> Bool { count >= minimum && count <= maximum }
     }
 
     struct Strings: Sendable {
@@ -50,7 +50,7 @@ final class SchemaNode: Sendable {
         var prefix: [ID] = []
         var items: ID?
         var contains: ID?
-        var containsCount = Bounds(least: 1)
+        var containsCount = Bounds(minimum: 1)
         var unevaluated: ID?
     }
 
@@ -97,7 +97,7 @@ struct SchemaGraph: Sendable {
 
     /// A subschema that leads back to itself without descending into the value, or to one that
     /// does. Validating against it would not end.
-    var endlessNode: SchemaNode.ID? {
+    var cyclicNode: SchemaNode.ID? {
         var parents = [[SchemaNode.ID]](repeating: [], count: nodes.count)
         var pending = [Int](repeating: 0, count: nodes.count)
         for (id, node) in nodes.enumerated() {

@@ -30,21 +30,21 @@ struct SchemaPattern: Sendable {
     private(set) var memory = 0
     private var branches: [Branch] = []
 
-    init(_ text: String) throws(QueryRefusal) {
+    init(_ text: String) throws(QueryError) {
         guard text.utf8.count <= Self.byteCountMax else {
-            throw QueryRefusal("a pattern can have at most \(Self.byteCountMax) bytes")
+            throw QueryError("a pattern can have at most \(Self.byteCountMax) bytes")
         }
         self.text = text
-        do throws(QueryRefusal) {
+        do throws(QueryError) {
             let translation = try PatternTranslator.translate(text)
             for branch in translation.branches { try add(branch, flags: translation.flags) }
-        } catch { throw QueryRefusal("'\(text)': \(error)") }
+        } catch { throw QueryError("'\(text)': \(error)") }
     }
 
     private mutating func add(
         _ branch: PatternTranslation.Branch, flags: String
-    ) throws(QueryRefusal) {
-        func compile(_ source: String, weight: Int) throws(QueryRefusal) -> Matcher {
+    ) throws(QueryError) {
+        func compile(_ source: String, weight: Int) throws(QueryError) -> Matcher {
             let program = try RE2Program(flags + source)
             memory += program.memory
             return Matcher(program: program, weight: weight)

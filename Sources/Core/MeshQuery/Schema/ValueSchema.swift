@@ -27,22 +27,22 @@ package struct ValueSchema: Sendable {
     }
 
     /// Compiles a schema that an operator submits.
-    package init(decoding bytes: [UInt8]) throws(QueryRefusal) {
+    package init(decoding bytes: [UInt8]) throws(QueryError) {
         graph = try SchemaCompiler.compile(Self.document(bytes), ignoresIdentifiers: false)
     }
 
     /// Compiles a stored schema. Version 0.1.0 stored any `$schema` and `$id` without reading them,
     /// and such schemas must stay in force.
-    package init(stored bytes: [UInt8]) throws(QueryRefusal) {
+    package init(stored bytes: [UInt8]) throws(QueryError) {
         let document = try Self.document(bytes)
         do { graph = try SchemaCompiler.compile(document, ignoresIdentifiers: false) } catch {
             graph = try SchemaCompiler.compile(document, ignoresIdentifiers: true)
         }
     }
 
-    private static func document(_ bytes: [UInt8]) throws(QueryRefusal) -> SchemaValue {
+    private static func document(_ bytes: [UInt8]) throws(QueryError) -> SchemaValue {
         do { return try SchemaValue(parsing: bytes) } catch {
-            throw QueryRefusal("byte \(error.offset): \(error.reason)")
+            throw QueryError("byte \(error.offset): \(error.reason)")
         }
     }
 

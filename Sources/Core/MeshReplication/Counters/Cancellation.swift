@@ -15,22 +15,23 @@ package struct Cancellation: Hashable, Sendable {
     package struct Witness: Hashable, Comparable, Sendable {
         /// The node, abbreviated as in `CounterCell.Transfer`.
         let node: UInt64
-        package let life: Life
+        package let generation: WriterGeneration
         /// How many increments that generation had applied.
         package let count: UInt64
 
         /// Identifies the state of a cell's entry.
         package init(_ entry: CounterCell.Entry, of node: NodeID) {
             self.init(
-                node: CounterCell.Transfer.name(of: node), life: entry.life, count: entry.count)
+                node: CounterCell.Transfer.shortID(of: node), generation: entry.generation,
+                count: entry.count)
         }
 
-        fileprivate init(node: UInt64, life: Life, count: UInt64) {
-            (self.node, self.life, self.count) = (node, life, count)
+        fileprivate init(node: UInt64, generation: WriterGeneration, count: UInt64) {
+            (self.node, self.generation, self.count) = (node, generation, count)
         }
 
         package static func < (lhs: Witness, rhs: Witness) -> Bool {
-            (lhs.node, lhs.life, lhs.count) < (rhs.node, rhs.life, rhs.count)
+            (lhs.node, lhs.generation, lhs.count) < (rhs.node, rhs.generation, rhs.count)
         }
     }
 
@@ -47,7 +48,7 @@ package struct Cancellation: Hashable, Sendable {
             var list: [Cancellation] = []
             for _ in 0..<(try reader.count("cancellations", limit: countMax)) {
                 let witness = Witness(
-                    node: try reader.u64(), life: Life(try reader.u64()),
+                    node: try reader.u64(), generation: WriterGeneration(try reader.u64()),
                     count: try reader.varint())
                 list.append(Cancellation(witness: witness, amount: try reader.signed()))
             }
@@ -60,11 +61,11 @@ package struct Cancellation: Hashable, Sendable {
         if list.isEmpty { return .none }
         var writer = WireWriter()
         writer.count(list.count)
-        for one in list {
-            writer.u64(one.witness.node)
-            writer.u64(one.witness.life.value)
-            writer.varint(one.witness.count)
-            writer.signed(one.amount)
+        for cancellation in list {
+            writer.u64(cancellation.witness.node)
+            writer.u64(cancellation.witness.generation.value)
+            writer.varint(cancellation.witness.count)
+            writer.signed(cancellation.amount)
         }
         return Extensions([Extensions.Field(tag: tag, bytes: writer.bytes)])
     }
@@ -97,13 +98,14 @@ package struct Cancellation: Hashable, Sendable {
         if lists.isEmpty { return [:] }
         let states = cells.flatMap { node, cell in cell.entries.map { Witness($0, of: node) } }
         return lists.mapValues { list in
-            list.reduce(0) { sum, one in
+            list.reduce(0) { sum, cancellation in
                 let isWitnessed = states.contains {
-                    $0.node == one.witness.node && $0.life == one.witness.life
-                        && $0.count >= one.witness.count
+                    $0.node == cancellation.witness.node
+                        && $0.generation == cancellation.witness.generation
+                        && $0.count >= cancellation.witness.count
                 }
                 // Bounded: 128 bits hold the sum of far more amounts than a key has.
-                return isWitnessed ? sum : sum + Int128(one.amount)
+                return isWitnessed ? sum : sum + Int128(cancellation.amount)
             }
         }
     }

@@ -6,19 +6,19 @@ internal import MeshCrypto
 /// One increment of a counter.
 package struct Increment: Hashable, Sendable {
     /// Derived from the idempotency key, so a retry at another server has the same ID.
-    package let name: UInt64
+    package let id: UInt64
     /// Zero for a transfer of rights, which does not change the counter's value.
     package let amount: Int64
 
-    package init(name: UInt64, amount: Int64) {
-        self.name = name
+    package init(id: UInt64, amount: Int64) {
+        self.id = id
         self.amount = amount
     }
 
     /// - Parameters:
     ///   - request: The request's idempotency key, qualified by its client.
     ///   - index: The position of the increment among the request's writes.
-    package static func name(of request: [UInt8], at index: Int) -> UInt64 {
+    package static func id(of request: [UInt8], at index: Int) -> UInt64 {
         var writer = WireWriter(reserving: request.count + 8)
         writer.u64(UInt64(index))
         writer.append(request)
@@ -47,14 +47,14 @@ package struct CounterCell: Hashable, Sendable {
         }
 
         /// The first eight bytes of a node's ID, by which cells refer to it.
-        package static func name(of node: NodeID) -> UInt64 {
+        package static func shortID(of node: NodeID) -> UInt64 {
             node.array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         }
     }
 
     /// The contribution of one writer generation.
     package struct Entry: Hashable, Sendable {
-        package let life: Life
+        package let generation: WriterGeneration
         /// The number of increments that it has applied.
         package var count: UInt64
         /// The sum of those increments.
@@ -66,8 +66,8 @@ package struct CounterCell: Hashable, Sendable {
         /// Sorted by receiver.
         package var transfers: [Transfer]
 
-        package init(life: Life) {
-            self.life = life
+        package init(generation: WriterGeneration) {
+            self.generation = generation
             (count, total, recent, shared, transfers) = (0, 0, [], [], [])
         }
     }
@@ -109,14 +109,14 @@ package struct CounterCell: Hashable, Sendable {
         var writer = WireWriter(reserving: entries.reduce(32) { $0 + 16 + $1.recent.count * 10 })
         writer.count(entries.count)
         for entry in entries {
-            writer.u64(entry.life.value)
+            writer.u64(entry.generation.value)
             writer.varint(entry.count)
             writer.signed(entry.total)
             for list in [entry.recent, entry.shared] {
                 writer.count(list.count)
-                for one in list {
-                    writer.u64(one.name)
-                    writer.signed(one.amount)
+                for increment in list {
+                    writer.u64(increment.id)
+                    writer.signed(increment.amount)
                 }
             }
             writer.count(entry.transfers.count)
@@ -130,18 +130,20 @@ package struct CounterCell: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
-        let count = try reader.count("lives", limit: CounterSpecification.livesMax)
+        let count = try reader.count("lives", limit: CounterSpecification.generationsMax)
         var (recent, shared) = (CounterSpecification.recentMax, CounterSpecification.sharedMax)
         var transfers = CounterSpecification.transfersMax
-        var lives: Set<Life> = []
+        var generations: Set<WriterGeneration> = []
         entries = []
         for _ in 0..<count {
-            var entry = Entry(life: Life(try reader.u64()))
-            guard lives.insert(entry.life).inserted else { throw .invalid("a life twice") }
+            var entry = Entry(generation: WriterGeneration(try reader.u64()))
+            guard generations.insert(entry.generation).inserted else {
+                throw .invalid("a life twice")
+            }
             entry.count = try reader.varint()
             // Only a generation that rewrites a cell after a fork can have no increments.
-            let least: UInt64 = entries.count + 1 == count && count > 1 ? 0 : 1
-            guard (least...Dot.sequenceMax).contains(entry.count) else {
+            let countMin: UInt64 = entries.count + 1 == count && count > 1 ? 0 : 1
+            guard (countMin...Dot.sequenceMax).contains(entry.count) else {
                 throw .invalid("increments")
             }
             entry.total = try Self.amount(&reader)
@@ -162,29 +164,29 @@ package struct CounterCell: Hashable, Sendable {
 
     private static func amount(_ reader: inout WireReader) throws(WireError) -> Int64 {
         let value = try reader.signed()
-        let most = CounterSpecification.amountMax
-        guard (-most...most).contains(value) else { throw .invalid("amount") }
+        let limit = CounterSpecification.amountMax
+        guard (-limit...limit).contains(value) else { throw .invalid("amount") }
         return value
     }
 
     private static func increments(
-        _ reader: inout WireReader, atMost most: inout Int
+        _ reader: inout WireReader, atMost limit: inout Int
     ) throws(WireError) -> [Increment] {
-        let count = try reader.count("increments", limit: most)
-        most -= count
+        let count = try reader.count("increments", limit: limit)
+        limit -= count
         var list: [Increment] = []
         if count > 0 { list.reserveCapacity(count) }
         for _ in 0..<count {
-            list.append(Increment(name: try reader.u64(), amount: try amount(&reader)))
+            list.append(Increment(id: try reader.u64(), amount: try amount(&reader)))
         }
         return list
     }
 
     private static func transfers(
-        _ reader: inout WireReader, atMost most: inout Int
+        _ reader: inout WireReader, atMost limit: inout Int
     ) throws(WireError) -> [Transfer] {
-        let count = try reader.count("transfers", limit: most)
-        most -= count
+        let count = try reader.count("transfers", limit: limit)
+        limit -= count
         var list: [Transfer] = []
         for _ in 0..<count {
             let (receiver, amount) = (try reader.u64(), try reader.varint())
@@ -200,38 +202,40 @@ package struct CounterCell: Hashable, Sendable {
     }
 
     /// Whether this cell includes every increment of another cell of the same node.
-    package func counts(_ other: CounterCell) -> Bool {
+    package func includes(_ other: CounterCell) -> Bool {
         if entries.count == 1, other.entries.count == 1 {
-            return entries[0].life == other.entries[0].life
-                && entries[0].counts(other.entries[0])
+            return entries[0].generation == other.entries[0].generation
+                && entries[0].includes(other.entries[0])
         }
-        if entries.starts(with: other.entries, by: { $0.life == $1.life }) {
-            return zip(entries, other.entries).allSatisfy { $1.count == 0 || $0.counts($1) }
+        if entries.starts(with: other.entries, by: { $0.generation == $1.generation }) {
+            return zip(entries, other.entries).allSatisfy { $1.count == 0 || $0.includes($1) }
         }
         // A fast path for the usual negative case, a full cell of earlier generations.
         if let last = other.entries.last, last.count > 0,
-            !entries.contains(where: { $0.life == last.life })
+            !entries.contains(where: { $0.generation == last.generation })
         {
             return false
         }
         let mine = Dictionary(
-            entries.map { ($0.life, $0) }, uniquingKeysWith: { first, _ in first })
+            entries.map { ($0.generation, $0) }, uniquingKeysWith: { first, _ in first })
         return other.entries.allSatisfy { entry in
-            entry.count == 0 || mine[entry.life]?.counts(entry) ?? false
+            entry.count == 0 || mine[entry.generation]?.includes(entry) ?? false
         }
     }
 
     /// Whether every generation has the same number of increments in both cells.
-    func isAsFar(as other: CounterCell) -> Bool {
-        if let last = entries.last, let rival = other.entries.last, last.life == rival.life,
-            last.count != rival.count
+    func hasSameCounts(as other: CounterCell) -> Bool {
+        if let last = entries.last, let otherLast = other.entries.last,
+            last.generation == otherLast.generation,
+            last.count != otherLast.count
         {
             return false
         }
         let mine = Dictionary(
-            entries.map { ($0.life, $0.count) }, uniquingKeysWith: { first, _ in first })
+            entries.map { ($0.generation, $0.count) }, uniquingKeysWith: { first, _ in first })
         let theirs = Dictionary(
-            other.entries.map { ($0.life, $0.count) }, uniquingKeysWith: { first, _ in first })
+            other.entries.map { ($0.generation, $0.count) }, uniquingKeysWith: { first, _ in first }
+        )
         return mine.filter { $0.value > 0 } == theirs.filter { $0.value > 0 }
     }
 
@@ -239,22 +243,22 @@ package struct CounterCell: Hashable, Sendable {
     package func unlistedCount(since earlier: [CounterCell]) -> Int {
         let states = earlier.flatMap(\.entries)
         return entries.reduce(0) { sum, entry in
-            let known = states.filter { $0.life == entry.life }.map(\.count).max() ?? 0
+            let known = states.filter { $0.generation == entry.generation }.map(\.count).max() ?? 0
             let unlisted = entry.count - min(entry.count, known + UInt64(entry.recent.count))
             return sum + Int(UInt32(clamping: unlisted))
         }
     }
 
-    package func names(_ increment: Increment) -> Bool {
+    package func lists(_ increment: Increment) -> Bool {
         entries.contains { $0.recent.contains(increment) || $0.shared.contains(increment) }
     }
 }
 
 extension CounterCell.Entry {
     /// Whether this state includes every increment of another state of the same generation.
-    func counts(_ other: Self) -> Bool { count >= other.count && other.beyond(self) == nil }
+    func includes(_ other: Self) -> Bool { count >= other.count && other.subtracting(self) == nil }
 
-    package var named: [Increment] { recent + shared }
+    package var listed: [Increment] { recent + shared }
 
     /// The increments of this state that another state of the same generation lacks, or nil if
     /// none.
@@ -263,25 +267,27 @@ extension CounterCell.Entry {
     /// snapshot, or that runs twice, gives the same numbers to different increments. Their IDs
     /// reveal that as far back as both states list them. Older increments are assumed to be common
     /// to both.
-    package func beyond(_ other: Self) -> Self? {
-        var rest = Self(life: life)
-        let firstNamed = count - UInt64(recent.count)
-        if firstNamed >= other.count {
+    package func subtracting(_ other: Self) -> Self? {
+        var rest = Self(generation: generation)
+        let unlisted = count - UInt64(recent.count)
+        if unlisted >= other.count {
             // The lists do not overlap, so assume that the other state is a prefix of this one.
             guard count > other.count else { return nil }
             rest.count = count - other.count
             (rest.total, rest.recent) = (total &- other.total, recent)
             return rest
         }
-        let unnamed = other.count - UInt64(other.recent.count)
-        for (place, one) in zip((firstNamed + 1)..., recent) where place > unnamed {
+        let otherUnlisted = other.count - UInt64(other.recent.count)
+        for (number, increment) in zip((unlisted + 1)..., recent) where number > otherUnlisted {
             // Bounded: the index lies in the other's list. Without a fork, the IDs match there.
-            if place <= other.count, other.recent[Int(place - unnamed - 1)] == one { continue }
-            if other.recent.contains(one) || other.shared.contains(one) { continue }
+            if number <= other.count, other.recent[Int(number - otherUnlisted - 1)] == increment {
+                continue
+            }
+            if other.recent.contains(increment) || other.shared.contains(increment) { continue }
             rest.count += 1
             // Bounded: a cell lists at most 64 amounts, each below 2^53.
-            rest.total += one.amount
-            rest.recent.append(one)
+            rest.total += increment.amount
+            rest.recent.append(increment)
         }
         return rest.count == 0 ? nil : rest
     }

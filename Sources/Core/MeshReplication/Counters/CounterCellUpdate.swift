@@ -5,7 +5,7 @@ package import MeshCore
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
 extension CounterCell {
     /// A cell together with its author.
-    package struct Written: Sendable {
+    package struct Authored: Sendable {
         package let author: Author
         package let cell: CounterCell
 
@@ -27,35 +27,37 @@ extension CounterCell {
     ///   - isComplete: False if newer cells, or those of other nodes, may be missing. Cells of
     ///     earlier generations then stay separate: joining them would sign an outdated state again,
     ///     and could unlist an increment that a missing cell lists too.
-    package static func grown(
+    package static func incremented(
         by increment: Increment, for receiver: Transfer? = nil, of author: Author,
-        beside cells: [Written], isComplete: Bool = true
+        beside cells: [Authored], isComplete: Bool = true
     ) -> CounterCell {
-        var (joined, apart) = (CounterCell([]), cells.filter { $0.author.node != author.node })
+        var (joined, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
         // Start with the current generation's cell, then the longest, which likely includes others.
-        let own = cells.filter { $0.author.node == author.node }.sorted { one, other in
-            let (mine, theirs) = (one.size(for: author), other.size(for: author))
+        let own = cells.filter { $0.author.node == author.node }.sorted { candidate, other in
+            let (mine, theirs) = (candidate.joinOrder(for: author), other.joinOrder(for: author))
             return mine > theirs
         }
-        for one in own {
-            guard isComplete || one.author.life == author.life else {
-                apart.append(one)
+        for candidate in own {
+            guard isComplete || candidate.author.generation == author.generation else {
+                separate.append(candidate)
                 continue
             }
-            let both = joined.joining(one, keeping: author.life)
-            let lives = both.entries.count { $0.life != author.life }
-            if lives < CounterTuning.livesMax, both.hasRoomForTransfers, both.counts(joined),
-                both.counts(one.cell),
-                one.author.life == author.life || both.claims.count <= RightsClaim.joinedMax
+            let both = joined.joining(candidate, keeping: author.generation)
+            let generations = both.entries.count { $0.generation != author.generation }
+            if generations < CounterTuning.generationsMax, both.isWithinTransferLimit,
+                both.includes(joined),
+                both.includes(candidate.cell),
+                candidate.author.generation == author.generation
+                    || both.claims.count <= RightsClaim.joinedMax
             {
                 joined = both
             } else {
-                apart.append(one)
+                separate.append(candidate)
             }
         }
-        var entry = Entry(life: author.life)
-        if let place = joined.entries.firstIndex(where: { $0.life == author.life }) {
-            entry = joined.entries.remove(at: place)
+        var entry = Entry(generation: author.generation)
+        if let index = joined.entries.firstIndex(where: { $0.generation == author.generation }) {
+            entry = joined.entries.remove(at: index)
         }
         entry.count += 1
         // Bounded: totals and amounts are below 2^53.
@@ -63,7 +65,7 @@ extension CounterCell {
         entry.recent.append(increment)
         if let receiver { entry.transfer(receiver) }
         joined.entries.append(entry)
-        joined.trim(beside: apart)
+        joined.trim(beside: separate)
         joined.cancellations = Cancellation.compacted(joined.cancellations)
         return joined
     }
@@ -75,54 +77,55 @@ extension CounterCell {
         var cell: CounterCell = self
         cell.entries[entries.count - 1] = entry
         let fits: Bool = entry.transfers.allSatisfy { $0.amount <= CounterSpecification.amountMax }
-        return fits && cell.hasRoomForTransfers ? cell : nil
+        return fits && cell.isWithinTransferLimit ? cell : nil
     }
 
-    private var hasRoomForTransfers: Bool {
+    private var isWithinTransferLimit: Bool {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
     /// Takes the later state of each generation, but for `generation` only a state that it wrote.
-    private func joining(_ other: Written, keeping life: Life) -> CounterCell {
+    private func joining(_ other: Authored, keeping generation: WriterGeneration) -> CounterCell {
         var all = self
         all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
         if !other.cell.claims.isEmpty {
             all.claims = RightsClaim.merged(claims + other.cell.claims)
         }
-        let places = Dictionary(
-            entries.indices.map { (entries[$0].life, $0) }, uniquingKeysWith: { first, _ in first })
-        var next = 0
+        let indices = Dictionary(
+            entries.indices.map { (entries[$0].generation, $0) },
+            uniquingKeysWith: { first, _ in first })
+        var inserted = 0
         for entry in other.cell.entries where entry.count > 0 {
-            if entry.life == life, other.author.life != life { continue }
-            guard let place = places[entry.life] else {
+            if entry.generation == generation, other.author.generation != generation { continue }
+            guard let index = indices[entry.generation] else {
                 // Earlier generations go first, in their order, because `trim` starts at the front.
-                all.entries.insert(entry, at: next)
-                next += 1
+                all.entries.insert(entry, at: inserted)
+                inserted += 1
                 continue
             }
-            let here = place + next
-            var (later, earlier) = (all.entries[here], entry)
+            let shifted = index + inserted
+            var (later, earlier) = (all.entries[shifted], entry)
             if (earlier.count, earlier.recent.count) > (later.count, later.recent.count) {
                 swap(&later, &earlier)
             }
-            let named = Set(later.named)
-            let room = later.count - min(later.count, UInt64(later.named.count))
-            later.shared += earlier.shared.filter { !named.contains($0) }
-                .prefix(Int(clamping: room))
-            all.entries[here] = later
+            let listed = Set(later.listed)
+            let capacity = later.count - min(later.count, UInt64(later.listed.count))
+            later.shared += earlier.shared.filter { !listed.contains($0) }
+                .prefix(Int(clamping: capacity))
+            all.entries[shifted] = later
         }
         return all
     }
 
     /// Shortens the recent lists to their limit. An increment that is also listed elsewhere moves
     /// to `shared`, because it would otherwise count twice.
-    private mutating func trim(beside others: [Written]) {
-        var left = entries.reduce(0) { $0 + $1.recent.count } - CounterSpecification.recentMax
+    private mutating func trim(beside others: [Authored]) {
+        var excess = entries.reduce(0) { $0 + $1.recent.count } - CounterSpecification.recentMax
         for index in entries.indices {
-            while left > 0, !entries[index].recent.isEmpty {
+            while excess > 0, !entries[index].recent.isEmpty {
                 let oldest = entries[index].recent.removeFirst()
-                left -= 1
-                if namer(of: oldest, besides: index, others) != nil {
+                excess -= 1
+                if listingCell(of: oldest, besides: index, others) != nil {
                     entries[index].shared.append(oldest)
                 }
             }
@@ -132,11 +135,11 @@ extension CounterCell {
 
     /// Stops listing some increments. The recent list must stay contiguous, so it loses the
     /// increments before them too; those that another cell lists become shared.
-    mutating func unlist(_ increments: Set<Increment>, beside others: [Written]) {
+    mutating func unlist(_ increments: Set<Increment>, beside others: [Authored]) {
         for index in entries.indices {
             if let last = entries[index].recent.lastIndex(where: increments.contains) {
                 let shared = entries[index].recent[...last].filter {
-                    namer(of: $0, besides: index, others) != nil
+                    listingCell(of: $0, besides: index, others) != nil
                 }
                 entries[index].shared += shared
                 entries[index].recent.removeSubrange(...last)
@@ -147,37 +150,40 @@ extension CounterCell {
     }
 
     /// The index of another cell that lists an increment, or -1 for another entry of this cell.
-    private func namer(
-        of increment: Increment, besides index: Int, _ others: [Written]
+    private func listingCell(
+        of increment: Increment, besides index: Int, _ others: [Authored]
     ) -> Int? {
-        if let place = others.firstIndex(where: { $0.cell.names(increment) }) { return place }
+        if let cellIndex = others.firstIndex(where: { $0.cell.lists(increment) }) {
+            return cellIndex
+        }
         let isOwn = entries.indices.contains {
-            $0 != index && entries[$0].named.contains(increment)
+            $0 != index && entries[$0].listed.contains(increment)
         }
         return isOwn ? -1 : nil
     }
 
     /// Shortens the shared lists to their limit. It evicts from the cell with the most shared
     /// increments first, so that a hostile node cannot crowd out those of other nodes.
-    private mutating func dropShared(beside others: [Written]) {
+    private mutating func dropShared(beside others: [Authored]) {
         let count = entries.reduce(0) { $0 + $1.shared.count }
         guard count > CounterSpecification.sharedMax else { return }
-        var namers: [(entry: Int, increment: Increment, namer: Int)] = []
+        var listings: [(entry: Int, increment: Increment, cell: Int)] = []
         for index in entries.indices {
-            for one in entries[index].shared {
-                namers.append((index, one, namer(of: one, besides: index, others) ?? .max))
+            for item in entries[index].shared {
+                listings.append(
+                    (index, item, listingCell(of: item, besides: index, others) ?? .max))
             }
         }
         for _ in CounterSpecification.sharedMax..<count {
             // Increments that no other cell lists any more go first.
-            let groups = Dictionary(grouping: namers.indices) { namers[$0].namer }
-            let largest = groups.max { one, other in
-                (one.key == .max ? 1 : 0, one.value.count, one.key)
+            let groups = Dictionary(grouping: listings.indices) { listings[$0].cell }
+            let largest = groups.max { item, other in
+                (item.key == .max ? 1 : 0, item.value.count, item.key)
                     < (other.key == .max ? 1 : 0, other.value.count, other.key)
             }
             guard let first = largest?.value.min() else { return }
-            let gone = namers.remove(at: first)
-            entries[gone.entry].shared.removeAll { $0 == gone.increment }
+            let dropped = listings.remove(at: first)
+            entries[dropped.entry].shared.removeAll { $0 == dropped.increment }
         }
     }
 
@@ -185,27 +191,31 @@ extension CounterCell {
     ///
     /// - Parameter winners: The live cells of the same node.
     /// - Returns: Nil if they already include all its increments.
-    package func again(beside standing: [CounterCell], in life: Life) -> CounterCell? {
+    package func rewritten(beside winners: [CounterCell], in generation: WriterGeneration)
+        -> CounterCell?
+    {
         let isCounted = entries.allSatisfy { entry in
             entry.count == 0
-                || standing.contains { cell in
-                    cell.entries.contains { $0.life == entry.life && $0.counts(entry) }
+                || winners.contains { cell in
+                    cell.entries.contains {
+                        $0.generation == entry.generation && $0.includes(entry)
+                    }
                 }
         }
         if isCounted { return nil }
-        var all = entries.filter { $0.count > 0 && $0.life != life }
+        var all = entries.filter { $0.count > 0 && $0.generation != generation }
         // Drop the oldest generation if the cell is full.
-        all = Array(all.suffix(CounterSpecification.livesMax - 1))
-        return CounterCell(all + [Entry(life: life)])
+        all = Array(all.suffix(CounterSpecification.generationsMax - 1))
+        return CounterCell(all + [Entry(generation: generation)])
     }
 }
 
 extension CounterCell.Entry {
     mutating func transfer(_ more: CounterCell.Transfer) {
-        if let place = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
+        if let index = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
             // A cell whose total exceeds `amountMax` is invalid and is never written.
             // Bounded: both are below 2^53.
-            transfers[place].amount += more.amount
+            transfers[index].amount += more.amount
         } else {
             transfers.append(more)
             transfers.sort { $0.receiver < $1.receiver }
@@ -213,11 +223,12 @@ extension CounterCell.Entry {
     }
 }
 
-extension CounterCell.Written {
+extension CounterCell.Authored {
     /// The sort key of a node's cells. The greatest is joined first.
-    fileprivate func size(for author: Author) -> (Int, UInt64, Int) {
+    fileprivate func joinOrder(for author: Author) -> (Int, UInt64, Int) {
         (
-            self.author.life == author.life ? 1 : 0, cell.entries.reduce(0) { $0 &+ $1.count },
+            self.author.generation == author.generation ? 1 : 0,
+            cell.entries.reduce(0) { $0 &+ $1.count },
             cell.entries.reduce(0) { $0 + $1.recent.count }
         )
     }

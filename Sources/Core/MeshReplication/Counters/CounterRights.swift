@@ -12,10 +12,12 @@ package import MeshCore
 package struct CounterRights: Sendable {
     /// A server and its rights.
     package struct Holder: Hashable, Sendable {
-        package let name: UInt64
+        package let shortID: UInt64
         package let amount: Int64
 
-        package init(name: UInt64, amount: Int64) { (self.name, self.amount) = (name, amount) }
+        package init(shortID: UInt64, amount: Int64) {
+            (self.shortID, self.amount) = (shortID, amount)
+        }
     }
 
     private let succession: RightsSuccession
@@ -42,10 +44,10 @@ package struct CounterRights: Sendable {
         // Bounded: 128 bits hold the sum of far more amounts than a key has.
         var debt: Int128 = balances.values.reduce(0) { $0 - min(0, $1) }
         guard debt > 0 else { return }
-        for (name, balance) in balances.sorted(by: { $0.key < $1.key }) where balance > 0 {
+        for (shortID, balance) in balances.sorted(by: { $0.key < $1.key }) where balance > 0 {
             let charge: Int128 = min(debt, balance)
-            charges[name] = charge
-            balances[name] = balance - charge
+            charges[shortID] = charge
+            balances[shortID] = balance - charge
             debt -= charge
         }
     }
@@ -54,30 +56,30 @@ package struct CounterRights: Sendable {
         in cells: [(node: NodeID, cell: CounterCell)]
     ) -> [UInt64: Int128] {
         var amounts: [UInt64: Int128] = [:]
-        var named: Set<Increment> = []
+        var seen: Set<Increment> = []
         for (author, states) in CounterSum.states(cells).sorted(by: { $0.key < $1.key }) {
             var own: Int128 = 0
             for state in states.count == 1 ? states : CounterCell.union(states) {
                 own += Int128(state.total)
             }
             // An increment that two servers applied counts once, for the lower author.
-            for one in Set(states.flatMap(\.named)) where !named.insert(one).inserted {
-                own -= Int128(one.amount)
+            for increment in Set(states.flatMap(\.listed)) where !seen.insert(increment).inserted {
+                own -= Int128(increment.amount)
             }
             for (receiver, amount) in Self.transfers(states) {
                 own -= Int128(amount)
                 amounts[receiver, default: 0] += Int128(amount)
             }
-            amounts[CounterCell.Transfer.name(of: author.node), default: 0] += own
+            amounts[CounterCell.Transfer.shortID(of: author.node), default: 0] += own
         }
         for (node, amount) in Cancellation.unwitnessed(in: cells) {
-            amounts[CounterCell.Transfer.name(of: node), default: 0] += amount
+            amounts[CounterCell.Transfer.shortID(of: node), default: 0] += amount
         }
         let heirs = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
         for (heir, written) in heirs {
             for claim in RightsClaim.merged(written.flatMap { $0.cell.claims }) {
                 amounts[claim.source, default: 0] -= Int128(claim.amount)
-                amounts[CounterCell.Transfer.name(of: heir), default: 0] += Int128(claim.amount)
+                amounts[CounterCell.Transfer.shortID(of: heir), default: 0] += Int128(claim.amount)
             }
         }
         return amounts
@@ -94,8 +96,8 @@ package struct CounterRights: Sendable {
 
     /// A server's rights. They are negative if it has overdrawn them by writes without a floor.
     package func of(_ node: NodeID) -> Int64 {
-        let name: UInt64 = CounterCell.Transfer.name(of: node)
-        return name == succession.suspended ? 0 : amounts[name].map(Self.clamped) ?? 0
+        let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
+        return shortID == succession.suspended ? 0 : amounts[shortID].map(Self.clamped) ?? 0
     }
 
     /// The balances, with those of released servers at their heir. They pass only one step.
@@ -110,7 +112,7 @@ package struct CounterRights: Sendable {
 
     /// What a server has to claim before it spends or gives anything, by previous holder.
     package func inherited(by node: NodeID) -> [Holder] {
-        let own: UInt64 = CounterCell.Transfer.name(of: node)
+        let own: UInt64 = CounterCell.Transfer.shortID(of: node)
         guard own != succession.suspended else { return [] }
         let former = recorded.filter { succession.successors[$0.key] == own }
         let released = balances.filter { succession.heirs[$0.key] == own }
@@ -118,35 +120,35 @@ package struct CounterRights: Sendable {
     }
 
     /// Whether a server has ever written the counter or received rights to it.
-    func mentions(_ name: UInt64) -> Bool { recorded[name] != nil }
+    func mentions(_ shortID: UInt64) -> Bool { recorded[shortID] != nil }
 
     /// How much of a transfer would only move the giver's charge to the receiver or pay its debt.
     /// The giver adds this, or the receiver could spend nothing of the transfer.
     package func surcharge(from giver: NodeID, to receiver: NodeID) -> Int64 {
-        let source: UInt64 = CounterCell.Transfer.name(of: giver)
-        let target: UInt64 = CounterCell.Transfer.name(of: receiver)
+        let source: UInt64 = CounterCell.Transfer.shortID(of: giver)
+        let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)
         let charge: Int128 = charges[source] ?? 0
         let debt: Int128 = -min(0, balances[target] ?? 0)
         return Self.clamped(target < source ? charge : min(charge, debt))
     }
 
     private static func clamped(_ amount: Int128) -> Int64 {
-        let most = Int128(CounterSpecification.amountMax)
-        return Int64(max(-most, min(most, amount)))
+        let limit = Int128(CounterSpecification.amountMax)
+        return Int64(max(-limit, min(limit, amount)))
     }
 
     /// The servers that have rights, the richest first.
     package var holders: [Holder] { Self.holders(amounts) }
 
     private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
-        amounts.map { Holder(name: $0.key, amount: Self.clamped($0.value)) }
+        amounts.map { Holder(shortID: $0.key, amount: Self.clamped($0.value)) }
             .filter { $0.amount > 0 }
-            .sorted { ($1.amount, $0.name) < ($0.amount, $1.name) }
+            .sorted { ($1.amount, $0.shortID) < ($0.amount, $1.shortID) }
     }
 
     /// How much a server with `rights` transfers on request. It gives at least half, so that the
     /// requester's next decrement need not wait.
-    package static func gift(wanted: Int64, of rights: Int64) -> Int64 {
-        max(0, min(rights, max(wanted, rights / 2)))
+    package static func transferAmount(requested: Int64, of rights: Int64) -> Int64 {
+        max(0, min(rights, max(requested, rights / 2)))
     }
 }

@@ -8,7 +8,7 @@ package enum CounterSpecification {
     /// exactly.
     package static let amountMax = StrictJSON.integerMax
     /// The maximum number of writer generations in a cell.
-    package static let livesMax = 2048
+    package static let generationsMax = 2048
     /// How many of its latest increments a cell lists, to detect duplicates.
     package static let recentMax = 64
     /// How many older increments a cell may list because another cell lists them too.
@@ -25,5 +25,5 @@ package enum CounterSpecification {
 package enum CounterTuning {
     /// After this many generations, a server starts another cell. Each increment rewrites its whole
     /// cell, so this bounds the cost of a write however often the server has restarted.
-    package static let livesMax = 64
+    package static let generationsMax = 64
 }

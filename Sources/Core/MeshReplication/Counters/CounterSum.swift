@@ -10,39 +10,39 @@ package struct CounterSum: Sendable {
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
         // The totals of many generations can overflow 64 bits.
         var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
-        if let plain = Self.plainSum(cells.map(\.cell)) {
-            value = Self.clamped(sum + plain)
+        if let disjoint = Self.disjointSum(cells.map(\.cell)) {
+            value = Self.clamped(sum + disjoint)
             return
         }
-        var named: Set<Increment> = []
+        var seen: Set<Increment> = []
         for states in Self.states(cells).values {
             for state in states.count == 1 ? states : CounterCell.union(states) {
                 sum += Int128(state.total)
             }
             // Subtract each increment that another generation has already contributed.
-            for one in Set(states.flatMap(\.named)) where !named.insert(one).inserted {
-                sum -= Int128(one.amount)
+            for increment in Set(states.flatMap(\.listed)) where !seen.insert(increment).inserted {
+                sum -= Int128(increment.amount)
             }
         }
         value = Self.clamped(sum)
     }
 
     private static func clamped(_ sum: Int128) -> Int64 {
-        let most = Int128(CounterSpecification.amountMax)
-        return Int64(max(-most, min(most, sum)))
+        let limit = Int128(CounterSpecification.amountMax)
+        return Int64(max(-limit, min(limit, sum)))
     }
 
     /// The fast path. Returns nil if a generation or an increment ID occurs more than once.
-    private static func plainSum(_ cells: [CounterCell]) -> Int128? {
+    private static func disjointSum(_ cells: [CounterCell]) -> Int128? {
         var sum: Int128 = 0
         guard cells.count > 1 || cells.first?.entries.count ?? 0 > 1 else {
             return Int128(cells.first?.entries.first?.total ?? 0)
         }
-        var (lives, names) = (Set<Life>(), Set<UInt64>())
+        var (generations, ids) = (Set<WriterGeneration>(), Set<UInt64>())
         for entry in cells.lazy.flatMap(\.entries) {
-            guard lives.insert(entry.life).inserted else { return nil }
+            guard generations.insert(entry.generation).inserted else { return nil }
             for list in [entry.recent, entry.shared] {
-                for one in list where !names.insert(one.name).inserted { return nil }
+                for increment in list where !ids.insert(increment.id).inserted { return nil }
             }
             sum += Int128(entry.total)
         }
@@ -56,7 +56,7 @@ package struct CounterSum: Sendable {
         var states: [Author: [CounterCell.Entry]] = [:]
         for (node, cell) in cells {
             for entry in cell.entries {
-                states[Author(node: node, life: entry.life), default: []].append(entry)
+                states[Author(node: node, generation: entry.generation), default: []].append(entry)
             }
         }
         return states
@@ -68,20 +68,22 @@ extension CounterCell {
     /// each forked state adds to those before it.
     static func union(_ states: [Entry]) -> [Entry] {
         // The order depends only on the states, so all servers compute the same value.
-        let sorted = states.sorted { one, other in
-            if one.count != other.count { return one.count > other.count }
+        let sorted = states.sorted { item, other in
+            if item.count != other.count { return item.count > other.count }
             return CounterCell([other]).encoded.lexicographicallyPrecedes(
-                CounterCell([one]).encoded)
+                CounterCell([item]).encoded)
         }
         guard let latest = sorted.first else { return [] }
         var all = [latest]
-        var strays: Set<Increment> = []
+        var divergent: Set<Increment> = []
         for state in sorted.dropFirst() {
-            guard var more = state.beyond(latest) else { continue }
+            guard var extra = state.subtracting(latest) else { continue }
             // Two states of the same branch of a fork can list the same increment.
             // Bounded: a cell lists at most 64 amounts, each below 2^53.
-            for one in more.recent where !strays.insert(one).inserted { more.total -= one.amount }
-            all.append(more)
+            for item in extra.recent where !divergent.insert(item).inserted {
+                extra.total -= item.amount
+            }
+            all.append(extra)
         }
         return all
     }

@@ -10,7 +10,7 @@ package struct DuplicateIncrements: Sendable {
     /// An increment that this node applied and has not cancelled, and that `rival` applied too.
     package struct Duplicate: Sendable {
         let increment: Increment
-        let life: Life
+        let generation: WriterGeneration
         let rival: NodeID
         let witness: Cancellation.Witness
 
@@ -18,9 +18,10 @@ package struct DuplicateIncrements: Sendable {
         ///   - generation: The writer generation in which this node applied it.
         ///   - witness: The state of `rival` that listed it.
         package init(
-            _ increment: Increment, in life: Life, rival: NodeID, witness: Cancellation.Witness
+            _ increment: Increment, in generation: WriterGeneration, rival: NodeID,
+            witness: Cancellation.Witness
         ) {
-            (self.increment, self.life) = (increment, life)
+            (self.increment, self.generation) = (increment, generation)
             (self.rival, self.witness) = (rival, witness)
         }
     }
@@ -36,7 +37,7 @@ package struct DuplicateIncrements: Sendable {
 
     private let author: Author
     private let isComplete: Bool
-    private var cells: [CounterCell.Written]
+    private var cells: [CounterCell.Authored]
 
     /// Plans the corrections.
     ///
@@ -46,7 +47,7 @@ package struct DuplicateIncrements: Sendable {
     ///   - cells: The live cells of the counter.
     ///   - isComplete: See `CounterCell.incremented`.
     package init(
-        _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Written],
+        _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Authored],
         isComplete: Bool
     ) {
         (self.author, self.cells, self.isComplete) = (author, cells, isComplete)
@@ -55,11 +56,12 @@ package struct DuplicateIncrements: Sendable {
             $0.rival < author.node && seen.insert($0.increment).inserted
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
-        if lost.contains(where: { !isDeduplicatedByName($0.increment) }) { cancel(lost) }
+        if lost.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(lost) }
         // Refilling a database replays duplicates that were settled long ago. For a new one of an
         // earlier generation, the rival cancels when it receives the cell that listed it.
-        let unlisted = won.filter { one in
-            (isComplete || one.life == author.life) && !own.contains { $0.names(one.increment) }
+        let unlisted = won.filter { duplicate in
+            (isComplete || duplicate.generation == author.generation)
+                && !own.contains { $0.lists(duplicate.increment) }
         }
         for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.sharedMax) {
             announce(Array(unlisted[start...].prefix(CounterSpecification.sharedMax)))
@@ -70,51 +72,53 @@ package struct DuplicateIncrements: Sendable {
 
     /// While both cells list an increment, every reader counts it once. Cancelling can wait until
     /// it leaves this node's recent list, which keeps that list whole for detecting forks.
-    private func isDeduplicatedByName(_ increment: Increment) -> Bool {
+    private func isDeduplicatedByID(_ increment: Increment) -> Bool {
         own.contains { $0.entries.contains { $0.recent.contains(increment) } }
             && isListedByLowerNode(increment)
     }
 
     private func isListedByLowerNode(_ increment: Increment) -> Bool {
-        cells.contains { $0.author.node < author.node && $0.cell.names(increment) }
+        cells.contains { $0.author.node < author.node && $0.cell.lists(increment) }
     }
 
     /// The ID is deterministic, in case a restored disk makes this node repeat the correction.
-    private func mark(_ duplicates: [Duplicate], amount: Int64) -> Increment {
-        let name = duplicates.reduce(CounterCell.Transfer.name(of: author.node)) {
-            $0 ^ $1.increment.name
+    private func correction(_ duplicates: [Duplicate], amount: Int64) -> Increment {
+        let id = duplicates.reduce(CounterCell.Transfer.shortID(of: author.node)) {
+            $0 ^ $1.increment.id
         }
-        return Increment(name: name, amount: amount)
+        return Increment(id: id, amount: amount)
     }
 
-    private func grown(by mark: Increment) -> CounterCell {
-        .grown(by: mark, of: author, beside: cells, isComplete: isComplete)
+    private func incremented(by increment: Increment) -> CounterCell {
+        .incremented(by: increment, of: author, beside: cells, isComplete: isComplete)
     }
 
     private mutating func cancel(_ all: [Duplicate]) {
         // A cell that is not rewritten goes on listing its increments. They count once as long as
         // the rival lists them too.
-        let next = grown(by: mark(all, amount: 0))
-        let frozen = own.filter { !next.counts($0) }
+        let next = incremented(by: correction(all, amount: 0))
+        let frozen = own.filter { !next.includes($0) }
         for increment in isComplete ? [] : all.map(\.increment)
-        where frozen.contains(where: { $0.names(increment) }) && !isListedByLowerNode(increment) {
+        where frozen.contains(where: { $0.lists(increment) }) && !isListedByLowerNode(increment) {
             deferred.insert(increment)
         }
         let entries = own.flatMap(\.entries)
         // The same holds for an increment that two generations of this node applied: one
         // cancellation would unlist both copies.
-        let duplicates = all.filter { one in
-            !frozen.contains { $0.names(one.increment) }
-                && !entries.contains { $0.life != one.life && $0.named.contains(one.increment) }
+        let duplicates = all.filter { duplicate in
+            !frozen.contains { $0.lists(duplicate.increment) }
+                && !entries.contains {
+                    $0.generation != duplicate.generation && $0.listed.contains(duplicate.increment)
+                }
         }
         if duplicates.isEmpty { return }
         guard let total = Self.sum(duplicates) else { return failures += duplicates.count }
-        var cell = grown(by: mark(duplicates, amount: -total))
+        var cell = incremented(by: correction(duplicates, amount: -total))
         cell.unlist(
             Set(duplicates.map(\.increment)), beside: cells.filter { $0.author.node != author.node }
         )
         let groups = Dictionary(grouping: duplicates) {
-            Author(node: $0.rival, life: $0.witness.life)
+            Author(node: $0.rival, generation: $0.witness.generation)
         }
         for (_, group) in groups.sorted(by: { $0.key < $1.key }) {
             guard let witness = group.map(\.witness).max(), let amount = Self.sum(group) else {
@@ -127,17 +131,18 @@ package struct DuplicateIncrements: Sendable {
     }
 
     private mutating func announce(_ duplicates: [Duplicate]) {
-        var cell = grown(by: mark(duplicates, amount: 0))
+        var cell = incremented(by: correction(duplicates, amount: 0))
         var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }
         excess -= CounterSpecification.sharedMax
         for index in cell.entries.indices {
             let dropped = min(max(0, excess), cell.entries[index].shared.count)
             excess -= dropped
             cell.entries[index].shared.removeFirst(dropped)
-            let life = cell.entries[index].life
-            cell.entries[index].shared += duplicates.filter { $0.life == life }.map(\.increment)
+            let generation = cell.entries[index].generation
+            cell.entries[index].shared += duplicates.filter { $0.generation == generation }.map(
+                \.increment)
         }
-        let missing = duplicates.count { !cell.names($0.increment) }
+        let missing = duplicates.count { !cell.lists($0.increment) }
         if missing == duplicates.count { return failures += missing }
         if write(cell, for: duplicates) { failures += missing }
     }
@@ -148,8 +153,8 @@ package struct DuplicateIncrements: Sendable {
             return false
         }
         corrections.append(cell)
-        cells.removeAll { $0.author.node == author.node && cell.counts($0.cell) }
-        cells.append(CounterCell.Written(author, cell))
+        cells.removeAll { $0.author.node == author.node && cell.includes($0.cell) }
+        cells.append(CounterCell.Authored(author, cell))
         return true
     }
 

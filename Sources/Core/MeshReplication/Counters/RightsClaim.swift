@@ -14,7 +14,7 @@ package struct RightsClaim: Hashable, Sendable {
     static let joinedMax: Int = 24
 
     /// The generation of the heir that made the claim.
-    let life: Life
+    let generation: WriterGeneration
     /// The previous holder, abbreviated as in `CounterCell.Transfer`.
     let source: UInt64
     /// The total that this generation has taken from it.
@@ -23,12 +23,14 @@ package struct RightsClaim: Hashable, Sendable {
     /// An upper bound of what some more claims add to a record.
     package static func bytesMax(for count: Int) -> Int { min(count, countMax) * 28 }
 
-    func hasParties(of other: RightsClaim) -> Bool { life == other.life && source == other.source }
+    func hasParties(of other: RightsClaim) -> Bool {
+        generation == other.generation && source == other.source
+    }
 
     /// Merges the claims of one server. Totals only grow, so the greatest is the latest.
     static func merged(_ claims: [RightsClaim]) -> [RightsClaim] {
         let sorted: [RightsClaim] = claims.sorted {
-            ($0.life, $0.source, $1.amount) < ($1.life, $1.source, $0.amount)
+            ($0.generation, $0.source, $1.amount) < ($1.generation, $1.source, $0.amount)
         }
         return sorted.reduce(into: []) { merged, claim in
             if merged.last?.hasParties(of: claim) != true { merged.append(claim) }
@@ -42,10 +44,10 @@ package struct RightsClaim: Hashable, Sendable {
             var reader = WireReader(bytes)
             var list: [RightsClaim] = []
             for _ in 0..<(try reader.count("claims", limit: countMax)) {
-                let (life, source) = (Life(try reader.u64()), try reader.u64())
+                let (generation, source) = (WriterGeneration(try reader.u64()), try reader.u64())
                 let amount = Int64(clamping: try reader.varint())
                 guard (1...CounterSpecification.amountMax).contains(amount) else { return [] }
-                list.append(RightsClaim(life: life, source: source, amount: amount))
+                list.append(RightsClaim(generation: generation, source: source, amount: amount))
             }
             try reader.finish()
             return list
@@ -57,7 +59,7 @@ package struct RightsClaim: Hashable, Sendable {
         var writer = WireWriter()
         writer.count(min(list.count, countMax))
         for claim in list.prefix(countMax) {
-            writer.u64(claim.life.value)
+            writer.u64(claim.generation.value)
             writer.u64(claim.source)
             writer.varint(UInt64(claim.amount))
         }
@@ -69,16 +71,22 @@ extension CounterCell {
     /// Records that a generation takes over the rights of other servers.
     ///
     /// Rights whose claim does not fit stay inherited, and spending them leaves a debt.
-    package mutating func claim(_ inherited: [CounterRights.Holder], in life: Life) {
+    package mutating func claim(
+        _ inherited: [CounterRights.Holder], in generation: WriterGeneration
+    ) {
         for holder in inherited {
-            let earlier = claims.first { $0.life == life && $0.source == holder.name }
+            let earlier = claims.first {
+                $0.generation == generation && $0.source == holder.shortID
+            }
             // Bounded: both are below 2^53.
             let total: Int64 = (earlier?.amount ?? 0) + holder.amount
             guard total <= CounterSpecification.amountMax,
                 earlier != nil || claims.count < RightsClaim.countMax
             else { continue }
             claims = RightsClaim.merged(
-                claims + [RightsClaim(life: life, source: holder.name, amount: total)])
+                claims + [
+                    RightsClaim(generation: generation, source: holder.shortID, amount: total)
+                ])
         }
     }
 }

@@ -28,7 +28,7 @@ package struct RightsDirectory: Sendable {
             (self.node, self.state, self.isCentral) = (node, state, isCentral)
         }
 
-        package var name: UInt64 { CounterCell.Transfer.name(of: node) }
+        package var shortID: UInt64 { CounterCell.Transfer.shortID(of: node) }
         package var isUnreachable: Bool { lostAt != nil }
 
         fileprivate var lostAt: Instant? {
@@ -155,14 +155,14 @@ package struct RightsDirectory: Sendable {
             let needed: [Server] = [share.holder, share.giver].compactMap { node in
                 released.contains(node) ? heir : members.first { $0.node == node } ?? heir
             }
-            blockers[CounterCell.Transfer.name(of: share.owner)] =
-                needed.first(where: \.isUnreachable)?.name
+            blockers[CounterCell.Transfer.shortID(of: share.owner)] =
+                needed.first(where: \.isUnreachable)?.shortID
         }
         return blockers
     }
 
     /// A release stops having an effect as soon as its server is seen again.
-    package var releasedAndAway: [NodeID] {
+    package var releasedAndUnreachable: [NodeID] {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
 
@@ -185,15 +185,15 @@ package struct RightsDirectory: Sendable {
                 if awaited.contains(server.node) { continue }
                 // A split leaves the old partition without servers.
                 let fallback: String? = server.isCentral ? partition : nil
-                succession.successors[server.name] = oldest(of: name) ?? fallback.flatMap(oldest)
+                succession.successors[server.shortID] = oldest(of: name) ?? fallback.flatMap(oldest)
             }
         }
-        for node in releasedAndAway {
-            succession.heirs[CounterCell.Transfer.name(of: node)] = heir?.name
+        for node in releasedAndUnreachable {
+            succession.heirs[CounterCell.Transfer.shortID(of: node)] = heir?.shortID
         }
         if !custody.isEmpty { addCustody(to: &succession, in: scope) }
         if isSuspended || isCatchingUp(on: scope) {
-            succession.suspended = CounterCell.Transfer.name(of: own)
+            succession.suspended = CounterCell.Transfer.shortID(of: own)
         }
         return succession
     }
@@ -203,13 +203,13 @@ package struct RightsDirectory: Sendable {
         if case .site(let owner) = scope.audience, owner != site { return }
         for share in shares where !share.isWithOwner {
             let isLent: Bool = share.holder != share.owner && (share.holder != own || mayUse(share))
-            succession.heirs[CounterCell.Transfer.name(of: share.owner)] =
-                isLent ? CounterCell.Transfer.name(of: share.holder) : nil
+            succession.heirs[CounterCell.Transfer.shortID(of: share.owner)] =
+                isLent ? CounterCell.Transfer.shortID(of: share.holder) : nil
         }
     }
 
     private func oldest(of site: String) -> UInt64? {
-        servers(of: site).first { $0.state != .former }?.name
+        servers(of: site).first { $0.state != .former }?.shortID
     }
 
     /// Spreads a site's rights over its running servers or, if the site is offline, over those that

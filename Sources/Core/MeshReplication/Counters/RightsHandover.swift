@@ -120,7 +120,7 @@ package struct RightsHandover: Sendable {
     }
 
     private func isLost(_ node: NodeID) -> Bool {
-        directory.releasedAndAway.contains(node)
+        directory.releasedAndUnreachable.contains(node)
             || directory.servers(of: directory.site)
                 .contains { $0.node == node && $0.state == .former }
     }

@@ -76,7 +76,7 @@ package struct RoutedRightsMessage: Hashable, Sendable {
 }
 
 /// A request for rights that this server has received.
-package struct RightsWish: Hashable, Sendable {
+package struct RightsRequest: Hashable, Sendable {
     package let message: RightsMessage
     package let receiver: NodeID
     /// The linked peer that the request came from, which may be the receiver.

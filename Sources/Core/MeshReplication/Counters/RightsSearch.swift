@@ -18,7 +18,7 @@ package struct RightsSearch: Sendable {
     }
 
     /// A client's write request that waits for rights.
-    package struct Want: Sendable {
+    package struct WaitingWrite: Sendable {
         package let number: UInt64
         /// What its first refused write lacks.
         package let message: RightsMessage
@@ -37,7 +37,7 @@ package struct RightsSearch: Sendable {
             (self.further, self.until) = (further, until)
         }
 
-        package func isOver(_ now: Instant) -> Bool { until.map { now >= $0 } ?? false }
+        package func isExpired(_ now: Instant) -> Bool { until.map { now >= $0 } ?? false }
     }
 
     /// Whether a holder is at this site or another.
@@ -45,9 +45,9 @@ package struct RightsSearch: Sendable {
 
     package enum Effect: Hashable, Sendable {
         /// Sends a request to a holder.
-        case ask(UInt64, RightsMessage)
+        case request(UInt64, RightsMessage)
         /// Ends a wait. With a holder, the write is worth trying again.
-        case answer(UInt64, from: CounterRights.Holder?)
+        case complete(UInt64, from: CounterRights.Holder?)
     }
 
     private struct Counter: Hashable {
@@ -58,19 +58,19 @@ package struct RightsSearch: Sendable {
     }
 
     private struct Waiting {
-        let want: Want
+        let write: WaitingWrite
         let holder: CounterRights.Holder
         let isFar: Bool
         let deadline: Instant
     }
 
     /// The time after which the next holder is asked.
-    package static let patience: Duration = .milliseconds(200)
+    package static let holderTimeout: Duration = .milliseconds(200)
     /// The time for the last holder, if it is at another site.
     private static let farTimeout: Duration = .seconds(1)
     private static let interestPeriod: Duration = .seconds(1)
     /// Writes beyond this limit are completed at once, without rights.
-    package static let wantsMax: Int = 4096
+    package static let waitingMax: Int = 4096
     /// The limit of `WaitingWrite.further`, which is below that of a link's open requests.
     package static let furtherMax: Int = 48
 
@@ -81,49 +81,52 @@ package struct RightsSearch: Sendable {
 
     /// - Parameter distance: returns nil for a holder that no request can reach.
     package mutating func seek(
-        _ want: Want, now: Instant, distance: (UInt64) -> Distance?
+        _ write: WaitingWrite, now: Instant, distance: (UInt64) -> Distance?
     ) -> [Effect] {
-        var want: Want = want
-        want.holders = candidates(Need(want.message, holders: want.holders), now: now, distance)
-        guard !want.holders.isEmpty, waiting.count < Self.wantsMax, !want.isOver(now) else {
-            return [.answer(want.number, from: nil)]
+        var write: WaitingWrite = write
+        write.holders = candidates(Need(write.message, holders: write.holders), now: now, distance)
+        guard !write.holders.isEmpty, waiting.count < Self.waitingMax, !write.isExpired(now) else {
+            return [.complete(write.number, from: nil)]
         }
         // These go first, so that their responses tend to precede the one that ends the wait.
         var effects: [Effect] = []
-        for need in want.further {
+        for need in write.further {
             guard let holder = candidates(need, now: now, distance).first else { continue }
-            effects.append(.ask(holder.name, need.message))
+            effects.append(.request(holder.shortID, need.message))
         }
-        return effects + askNext(for: want, now: now, distance: distance)
+        return effects + askNext(for: write, now: now, distance: distance)
     }
 
     /// Returns none if the reachable holders have too few together, so that they keep selling.
     private mutating func candidates(
         _ need: Need, now: Instant, _ distance: (UInt64) -> Distance?
     ) -> [CounterRights.Holder] {
-        let near: [CounterRights.Holder] = need.holders.filter { distance($0.name) == .near }
-        let all: [CounterRights.Holder] = near + need.holders.filter { distance($0.name) == .far }
+        let near: [CounterRights.Holder] = need.holders.filter { distance($0.shortID) == .near }
+        let all: [CounterRights.Holder] =
+            near + need.holders.filter { distance($0.shortID) == .far }
         // Bounded: both are below 2^53 and not negative.
         guard all.reduce(need.message.amount, { max(0, $0 - $1.amount) }) == 0 else { return [] }
-        if lastSought.count < Self.wantsMax { lastSought[Counter(need.message)] = now }
+        if lastSought.count < Self.waitingMax { lastSought[Counter(need.message)] = now }
         return all
     }
 
     private mutating func askNext(
-        for want: Want, now: Instant, distance: (UInt64) -> Distance?
+        for write: WaitingWrite, now: Instant, distance: (UInt64) -> Distance?
     ) -> [Effect] {
-        var want: Want = want
-        let holder: CounterRights.Holder = want.holders.removeFirst()
+        var write: WaitingWrite = write
+        let holder: CounterRights.Holder = write.holders.removeFirst()
         // What another write has requested there is on its way.
         let earlier: Waiting? = waiting.first {
-            $0.holder.name == holder.name && Counter($0.want.message) == Counter(want.message)
+            $0.holder.shortID == holder.shortID
+                && Counter($0.write.message) == Counter(write.message)
         }
-        let isFar: Bool = distance(holder.name) == .far
-        let timeout: Duration = isFar && want.holders.isEmpty ? Self.farTimeout : Self.patience
+        let isFar: Bool = distance(holder.shortID) == .far
+        let timeout: Duration =
+            isFar && write.holders.isEmpty ? Self.farTimeout : Self.holderTimeout
         // Writes that share a request time out together, or a lost one would never be repeated.
         let deadline: Instant = earlier?.deadline ?? now.advanced(by: timeout)
-        waiting.append(Waiting(want: want, holder: holder, isFar: isFar, deadline: deadline))
-        return earlier == nil ? [.ask(holder.name, want.message)] : []
+        waiting.append(Waiting(write: write, holder: holder, isFar: isFar, deadline: deadline))
+        return earlier == nil ? [.request(holder.shortID, write.message)] : []
     }
 
     /// Whether a write here has lately needed rights to the counter of a request.
@@ -132,21 +135,21 @@ package struct RightsSearch: Sendable {
     }
 
     package func isWaiting(in scope: Scope) -> Bool {
-        waiting.contains { $0.want.message.scope == scope }
+        waiting.contains { $0.write.message.scope == scope }
     }
 
     /// Ends the waits that new cells may satisfy. For a far holder its successor may respond.
-    package mutating func came(
+    package mutating func cellsArrived(
         _ keys: Set<RecordKey>, from node: NodeID, in scope: Scope
     ) -> [Effect] {
-        let author: UInt64 = CounterCell.Transfer.name(of: node)
-        func isAnswered(_ one: Waiting) -> Bool {
-            (one.isFar || one.holder.name == author) && one.want.message.scope == scope
-                && keys.contains(one.want.message.key)
+        let author: UInt64 = CounterCell.Transfer.shortID(of: node)
+        func isAnswered(_ wait: Waiting) -> Bool {
+            (wait.isFar || wait.holder.shortID == author) && wait.write.message.scope == scope
+                && keys.contains(wait.write.message.key)
         }
         let answered: [Waiting] = waiting.filter(isAnswered)
         waiting.removeAll(where: isAnswered)
-        return answered.map { .answer($0.want.number, from: $0.holder) }
+        return answered.map { .complete($0.write.number, from: $0.holder) }
     }
 
     /// Goes on to the next holder after a timeout. After the last, the write is tried again,
@@ -155,14 +158,14 @@ package struct RightsSearch: Sendable {
         if !lastSought.isEmpty {
             lastSought = lastSought.filter { now.since($0.value) < Self.interestPeriod }
         }
-        func isLate(_ one: Waiting) -> Bool { now >= one.deadline || one.want.isOver(now) }
+        func isLate(_ wait: Waiting) -> Bool { now >= wait.deadline || wait.write.isExpired(now) }
         let late: [Waiting] = waiting.filter(isLate)
         waiting.removeAll(where: isLate)
-        return late.flatMap { one -> [Effect] in
-            let want: Want = one.want
-            if want.isOver(now) { return [.answer(want.number, from: nil)] }
-            if !want.holders.isEmpty { return askNext(for: want, now: now, distance: distance) }
-            return [.answer(want.number, from: want.until == nil ? nil : one.holder)]
+        return late.flatMap { wait -> [Effect] in
+            let write: WaitingWrite = wait.write
+            if write.isExpired(now) { return [.complete(write.number, from: nil)] }
+            if !write.holders.isEmpty { return askNext(for: write, now: now, distance: distance) }
+            return [.complete(write.number, from: write.until == nil ? nil : wait.holder)]
         }
     }
 }

@@ -18,8 +18,8 @@ package struct RightsSpread: Sendable {
     package init() { (servers, own) = ([], 0) }
 
     init(over servers: [NodeID], by own: NodeID) {
-        self.servers = servers.map(CounterCell.Transfer.name).sorted()
-        self.own = CounterCell.Transfer.name(of: own)
+        self.servers = servers.map(CounterCell.Transfer.shortID).sorted()
+        self.own = CounterCell.Transfer.shortID(of: own)
     }
 
     /// An upper bound of the transfers that one addition makes.
@@ -27,7 +27,7 @@ package struct RightsSpread: Sendable {
 
     /// Whether the counters belong to a site of which a server is no part.
     package func excludes(_ node: NodeID) -> Bool {
-        !servers.isEmpty && !servers.contains(CounterCell.Transfer.name(of: node))
+        !servers.isEmpty && !servers.contains(CounterCell.Transfer.shortID(of: node))
     }
 
     /// The other servers' equal shares. The key's hash chooses who gets the remainder.

@@ -27,11 +27,11 @@ package struct RightsSuccession: Hashable, Sendable {
         return succession
     }
 
-    func successor(of name: UInt64) -> UInt64 { successors[name] ?? name }
+    func successor(of shortID: UInt64) -> UInt64 { successors[shortID] ?? shortID }
 
     /// The server that uses a server's rights now.
-    package func holder(of name: UInt64) -> UInt64 {
-        let present: UInt64 = successor(of: name)
+    package func holder(of shortID: UInt64) -> UInt64 {
+        let present: UInt64 = successor(of: shortID)
         return heirs[present] ?? present
     }
 }

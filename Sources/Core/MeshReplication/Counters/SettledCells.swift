@@ -11,68 +11,72 @@ package struct SettledCells: Sendable {
     package private(set) var indices: [Int] = []
     /// One cell for each node, which `CounterSum` and `CounterRights` count like its settled cells.
     package private(set) var sums: [(node: NodeID, cell: CounterCell)] = []
-    private var lives: Set<Life> = []
-    private var names: Set<UInt64> = []
+    private var generations: Set<WriterGeneration> = []
+    private var incrementIDs: Set<UInt64> = []
 
     /// - Parameter writer: The generation that writes here. Its cell can still grow.
-    package init(among cells: [(node: NodeID, cell: CounterCell)], writer: Life) {
-        var lifeUses: [Life: Int] = [writer: 1]
-        var nameUses: [UInt64: Int] = [:]
+    package init(among cells: [(node: NodeID, cell: CounterCell)], writer: WriterGeneration) {
+        var generationUses: [WriterGeneration: Int] = [writer: 1]
+        var idUses: [UInt64: Int] = [:]
         for (_, cell) in cells {
-            for one in cell.cancellations { lifeUses[one.witness.life, default: 0] += 1 }
+            for item in cell.cancellations {
+                generationUses[item.witness.generation, default: 0] += 1
+            }
             for entry in cell.entries {
-                lifeUses[entry.life, default: 0] += 1
-                for one in entry.named { nameUses[one.name, default: 0] += 1 }
+                generationUses[entry.generation, default: 0] += 1
+                for item in entry.listed { idUses[item.id, default: 0] += 1 }
             }
         }
         for (index, (node, cell)) in cells.enumerated()
         where cell.isFull && cell.cancellations.isEmpty {
             let isIndependent: Bool = cell.entries.allSatisfy { entry in
-                entry.count > 0 && lifeUses[entry.life] == 1
-                    && entry.named.allSatisfy { nameUses[$0.name] == 1 }
+                entry.count > 0 && generationUses[entry.generation] == 1
+                    && entry.listed.allSatisfy { idUses[$0.id] == 1 }
             }
             if isIndependent, add(cell, of: node) { indices.append(index) }
         }
     }
 
     /// How many generations and increments it remembers.
-    package var size: Int { lives.count + names.count }
+    package var size: Int { generations.count + incrementIDs.count }
 
     /// Whether a settled cell counts a generation.
-    package func contains(_ life: Life) -> Bool { lives.contains(life) }
+    package func contains(_ generation: WriterGeneration) -> Bool {
+        generations.contains(generation)
+    }
 
     /// Whether a settled cell lists an increment of this name.
-    package func contains(_ increment: Increment) -> Bool { names.contains(increment.name) }
+    package func contains(_ increment: Increment) -> Bool { incrementIDs.contains(increment.id) }
 
     /// Whether `sums` can still replace the settled cells beside this cell.
     package func isIndependent(of cell: CounterCell) -> Bool {
-        !cell.cancellations.contains { contains($0.witness.life) }
+        !cell.cancellations.contains { contains($0.witness.generation) }
             && !cell.entries.contains { entry in
-                contains(entry.life) || entry.recent.contains { contains($0) }
+                contains(entry.generation) || entry.recent.contains { contains($0) }
                     || entry.shared.contains { contains($0) }
             }
     }
 
     /// Returns false, and changes nothing, if a sum would exceed what one entry can hold.
     private mutating func add(_ cell: CounterCell, of node: NodeID) -> Bool {
-        let most: Int64 = CounterSpecification.amountMax
+        let limit: Int64 = CounterSpecification.amountMax
         var sum: CounterCell =
             sums.first { $0.node == node }?.cell
-            ?? CounterCell([CounterCell.Entry(life: cell.entries[0].life)])
+            ?? CounterCell([CounterCell.Entry(generation: cell.entries[0].generation)])
         for entry in cell.entries {
             // Bounded: both are below 2^53.
             sum.entries[0].total += entry.total
             for transfer in entry.transfers { sum.entries[0].transfer(transfer) }
-            guard abs(sum.entries[0].total) <= most,
-                sum.entries[0].transfers.allSatisfy({ $0.amount <= most })
+            guard abs(sum.entries[0].total) <= limit,
+                sum.entries[0].transfers.allSatisfy({ $0.amount <= limit })
             else { return false }
         }
         sum.claims += cell.claims
         sums.removeAll { $0.node == node }
         sums.append((node, sum))
         for entry in cell.entries {
-            lives.insert(entry.life)
-            for one in entry.named { names.insert(one.name) }
+            generations.insert(entry.generation)
+            for item in entry.listed { incrementIDs.insert(item.id) }
         }
         return true
     }
@@ -80,5 +84,5 @@ package struct SettledCells: Sendable {
 
 extension CounterCell {
     /// Whether it has no room for another generation.
-    package var isFull: Bool { entries.count >= CounterTuning.livesMax }
+    package var isFull: Bool { entries.count >= CounterTuning.generationsMax }
 }

@@ -31,7 +31,7 @@ package struct AuthorTrie: Sendable {
             Path(depth: depth + 1, bits: bits | UInt64(nibble) << UInt64(60 - 4 * depth))
         }
 
-        fileprivate func holds(_ key: UInt64) -> Bool {
+        fileprivate func contains(_ key: UInt64) -> Bool {
             depth == 0 || (key ^ bits) >> UInt64(64 - 4 * depth) == 0
         }
     }
@@ -133,8 +133,8 @@ package struct AuthorTrie: Sendable {
         if subtree.isBucket {
             var entries = subtree.entries.filter { $0.state.author != author }
             if let entry {
-                let place = entries.firstIndex { entry.precedes($0) } ?? entries.count
-                entries.insert(entry, at: place)
+                let index = entries.firstIndex { entry.precedes($0) } ?? entries.count
+                entries.insert(entry, at: index)
             }
             return build(entries[...], depth: depth)
         }
@@ -175,7 +175,8 @@ package struct AuthorTrie: Sendable {
     package func hash(_ path: Path) -> Digest {
         let (subtree, isExact) = find(path)
         guard let subtree else { return .zero }
-        return isExact ? subtree.hash : Self.hash(of: subtree.entries.filter { path.holds($0.key) })
+        return isExact
+            ? subtree.hash : Self.hash(of: subtree.entries.filter { path.contains($0.key) })
     }
 
     /// The hashes of a subtree's sixteen children.
@@ -198,7 +199,7 @@ package struct AuthorTrie: Sendable {
     private func entries(_ path: Path) -> [Entry] {
         let (subtree, isExact) = find(path)
         guard let subtree else { return [] }
-        return isExact ? subtree.all : subtree.entries.filter { path.holds($0.key) }
+        return isExact ? subtree.all : subtree.entries.filter { path.contains($0.key) }
     }
 
     fileprivate static func hash(of entries: [Entry]) -> Digest {

@@ -12,13 +12,13 @@ internal import MeshCrypto
 package struct ComparedLogs: Sendable {
     package private(set) var trie: AuthorTrie
     private var spent: [Author: LogState] = [:]
-    private var sealed = ScopeLives()
+    private var summarised = ScopeGenerations()
 
     /// Starts without summaries, so no log is spent.
     package init(_ states: [LogState] = []) { trie = AuthorTrie(states) }
 
     package mutating func set(_ state: LogState) {
-        if state.root == .zero, sealed.isSealed(state.author, through: state.frontier) {
+        if state.root == .zero, summarised.isSummarised(state.author, through: state.frontier) {
             spent[state.author] = state
             trie.remove(state.author)
         } else {
@@ -28,23 +28,23 @@ package struct ComparedLogs: Sendable {
     }
 
     /// Adds a summary. Its root is its header's hash, so that forked summaries compare unequal.
-    package mutating func set(seal: CommitHeader) {
-        trie.set(LogState(author: seal.author, frontier: 1, root: Blake2b.hash(seal.encoded)))
-        list(seal.inherits, in: seal.author)
+    package mutating func set(summary: CommitHeader) {
+        trie.set(LogState(author: summary.author, frontier: 1, root: Blake2b.hash(summary.encoded)))
+        setLineage(summary.inherits, in: summary.author)
     }
 
     /// Removes a log or a summary.
     package mutating func remove(_ author: Author) {
         spent[author] = nil
         trie.remove(author)
-        if author.life.isSeal { list([], in: author) }
+        if author.generation.isSummary { setLineage([], in: author) }
     }
 
-    private mutating func list(_ lineage: [Inheritance], in seal: Author) {
-        let before = sealed[node: seal.node].inherited(by: seal.life)
-        sealed.add(seal, inherits: lineage)
+    private mutating func setLineage(_ lineage: [Inheritance], in summary: Author) {
+        let before = summarised[node: summary.node].inherited(by: summary.generation)
+        summarised.add(summary, inherits: lineage)
         for entry in before + lineage {
-            let author = Author(node: seal.node, life: entry.life)
+            let author = Author(node: summary.node, generation: entry.generation)
             if let state = spent[author] ?? trie.state(of: author) { set(state) }
         }
     }
@@ -53,8 +53,9 @@ package struct ComparedLogs: Sendable {
     ///
     /// - Parameter ends: The last dot of each stored log.
     /// - Returns: The count, saturated at `UInt64.max` because peers control the operands.
-    package static func knownCount(ends: [Dot], seals: [CommitHeader]) -> UInt64 {
-        let all = ends.filter { !$0.author.life.isSeal } + seals.flatMap(\.inheritedEnds)
+    package static func knownCount(ends: [Dot], summaries: [CommitHeader]) -> UInt64 {
+        let all =
+            ends.filter { !$0.author.generation.isSummary } + summaries.flatMap(\.inheritedEnds)
         let furthest = Dictionary(all.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
         return UInt64(clamping: furthest.values.reduce(UInt128(0)) { $0 + UInt128($1) })
     }

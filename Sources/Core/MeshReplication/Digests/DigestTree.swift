@@ -54,8 +54,8 @@ package enum DigestTree {
     /// A node at index 0 whose other children are empty has the hash of its first child. The root
     /// therefore stays the same when the tree gains a level but no live record.
     package static func hash(index: UInt64, children: [Digest]) -> Digest {
-        let isLeaning = index == 0 && children.dropFirst().allSatisfy { $0 == .zero }
-        if isLeaning { return children.first ?? .zero }
+        let collapsesToFirstChild = index == 0 && children.dropFirst().allSatisfy { $0 == .zero }
+        if collapsesToFirstChild { return children.first ?? .zero }
         if children.allSatisfy({ $0 == .zero }) { return .zero }
         var writer = WireWriter(reserving: 1 + 32 * children.count)
         writer.u8(1)

@@ -37,7 +37,7 @@ package enum AckLevel: Hashable, Sendable {
 
 extension AckLevel: Comparable {
     /// Orders levels from the weakest to the strongest.
-    package static func < (one: AckLevel, other: AckLevel) -> Bool { one.rank < other.rank }
+    package static func < (lhs: AckLevel, rhs: AckLevel) -> Bool { lhs.rank < rhs.rank }
 
     private var rank: Int {
         switch self {

@@ -3,8 +3,8 @@
 package import MeshCore
 
 /// Asks a peer for a `ReplicaAck` of a log. The article `Acknowledgements` has the layout.
-package struct WantMessage: Hashable, Sendable {
-    package enum Whose: UInt8, Sendable {
+package struct AckRequest: Hashable, Sendable {
+    package enum Target: UInt8, Sendable {
         /// The receiver should acknowledge the log itself.
         case receiver = 0
         /// The receiver should obtain an acknowledgement from a central server.
@@ -14,12 +14,12 @@ package struct WantMessage: Hashable, Sendable {
     package let log: LogName
     /// The acknowledgement is sent once the log is stored up to this sequence number.
     package let through: UInt64
-    package let whose: Whose
+    package let target: Target
 
-    package init(_ log: LogName, through: UInt64, _ whose: Whose) {
+    package init(_ log: LogName, through: UInt64, _ target: Target) {
         self.log = log
         self.through = through
-        self.whose = whose
+        self.target = target
     }
 
     package var encoded: [UInt8] {
@@ -27,7 +27,7 @@ package struct WantMessage: Hashable, Sendable {
         writer.scope(log.scope)
         writer.author(log.author)
         writer.u64(through)
-        writer.u8(whose.rawValue)
+        writer.u8(target.rawValue)
         return writer.bytes
     }
 
@@ -35,8 +35,8 @@ package struct WantMessage: Hashable, Sendable {
         var reader = WireReader(bytes)
         log = LogName(scope: try reader.scope(), author: try reader.author())
         through = try reader.sequence()
-        guard let whose = Whose(rawValue: try reader.u8()) else { throw .invalid("whose disk") }
-        self.whose = whose
+        guard let target = Target(rawValue: try reader.u8()) else { throw .invalid("whose disk") }
+        self.target = target
         try reader.finish()
     }
 }

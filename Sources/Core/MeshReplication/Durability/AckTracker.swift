@@ -8,46 +8,46 @@ internal import MeshCrypto
 /// This is a state machine without I/O. It requests acks, repeats the requests, and completes a
 /// write at its `AckLevel` or its deadline. An ack counts only if its commit hash matches what this
 /// server wrote. See the article `Acknowledgements`.
-package struct Acknowledgements: Sendable {
+package struct AckTracker: Sendable {
     package static let waitingMax = 4096
     /// How many recent local commits are remembered for checking acks.
     package static let commitsMax = 4096
     /// For how many logs acks are remembered.
     package static let logsMax = 256
-    package static let askInterval = Duration.milliseconds(500)
+    package static let retryInterval = Duration.milliseconds(500)
 
-    package struct Want: Sendable {
+    package struct PendingWrite: Sendable {
         package let number: UInt64
         /// Replicas must store this log up to the sequence number `through`.
         package let log: LogName
         package let through: UInt64
         package let level: AckLevel
-        package let until: Instant
+        package let deadline: Instant
 
         package init(
-            number: UInt64, log: LogName, through: UInt64, level: AckLevel, until: Instant
+            number: UInt64, log: LogName, through: UInt64, level: AckLevel, deadline: Instant
         ) {
             self.number = number
             self.log = log
             self.through = through
             self.level = level
-            self.until = until
+            self.deadline = deadline
         }
     }
 
     /// Which levels a replica's acks count towards, according to its certificate.
-    package struct Standing: Hashable, Sendable {
-        package let isNear: Bool
+    package struct ReplicaRole: Hashable, Sendable {
+        package let isSameSite: Bool
         package let isCentral: Bool
 
-        package init(isNear: Bool, isCentral: Bool) {
-            self.isNear = isNear
+        package init(isSameSite: Bool, isCentral: Bool) {
+            self.isSameSite = isSameSite
             self.isCentral = isCentral
         }
     }
 
     /// Which servers store a write, and whether they satisfy its level.
-    package struct Reached: Hashable, Sendable {
+    package struct Status: Hashable, Sendable {
         /// This server, followed by those that have acknowledged the write.
         package let holders: [NodeID]
         package let isMet: Bool
@@ -60,43 +60,43 @@ package struct Acknowledgements: Sendable {
 
     package enum Effect: Hashable, Sendable {
         /// Request acks from the servers that count towards the level.
-        case ask(LogName, through: UInt64, AckLevel)
+        case requestAck(LogName, through: UInt64, AckLevel)
         /// Read the log's last sequence number and commit hash, and pass them to `setLogEnd`.
-        case measure(LogName)
+        case readLogEnd(LogName)
         /// The write with this number has reached its level or its deadline.
-        case answer(UInt64, Reached)
+        case complete(UInt64, Status)
     }
 
     package enum Verdict: Hashable, Sendable {
         /// The ack was recorded, or was already known.
-        case counts
+        case accepted
         /// This server wrote another commit at that sequence number, or no longer remembers which.
-        case otherCommit
+        case commitMismatch
     }
 
-    private typealias Holders = [NodeID: (run: HeldRun, standing: Standing)]
+    private typealias Holders = [NodeID: (range: StoredRange, role: ReplicaRole)]
 
     private let own: NodeID
-    private let standing: Standing
+    private let role: ReplicaRole
     private let mesh: MeshID
-    private var waiting: [LogName: [Want]] = [:]
+    private var waiting: [LogName: [PendingWrite]] = [:]
     private var waitingCount = 0
     /// The latest ack request for each log and level.
-    private var asked: [LogName: [AckLevel: (through: UInt64, at: Instant)]] = [:]
+    private var requested: [LogName: [AckLevel: (through: UInt64, at: Instant)]] = [:]
     private var holders: [LogName: Holders] = [:]
     /// The log of each header in `commits`, oldest first, for eviction.
     private var order: ArraySlice<LogName> = []
     private var commits: [LogName: ArraySlice<CommitHeader>] = [:]
-    private var measured: [LogName: (through: UInt64, commit: Digest)] = [:]
+    private var logEnds: [LogName: (through: UInt64, commit: Digest)] = [:]
 
     package init(own: NodeID, isCentral: Bool, mesh: MeshID) {
         self.own = own
-        standing = Standing(isNear: true, isCentral: isCentral)
+        role = ReplicaRole(isSameSite: true, isCentral: isCentral)
         self.mesh = mesh
     }
 
     /// Records a local commit that has become durable.
-    package mutating func wrote(_ header: CommitHeader) {
+    package mutating func didCommit(_ header: CommitHeader) {
         order.append(header.log)
         commits[header.log, default: []].append(header)
         guard order.count > Self.commitsMax, let oldest = order.popFirst() else { return }
@@ -105,63 +105,64 @@ package struct Acknowledgements: Sendable {
     }
 
     /// Finds the remembered commit that contains a sequence number.
-    private func commit(_ log: LogName, at place: UInt64) -> CommitHeader? {
+    private func commit(_ log: LogName, at sequence: UInt64) -> CommitHeader? {
         guard let list = commits[log] else { return nil }
         var (low, high) = (list.startIndex, list.endIndex)
         while low < high {
             let middle = low + (high - low) / 2
-            if list[middle].last < place { low = middle + 1 } else { high = middle }
+            if list[middle].last < sequence { low = middle + 1 } else { high = middle }
         }
-        guard low < list.endIndex, list[low].range.contains(place) else { return nil }
+        guard low < list.endIndex, list[low].range.contains(sequence) else { return nil }
         return list[low]
     }
 
     /// Starts waiting for acks of a write. Returns nil if too many writes are waiting already.
-    package mutating func want(_ want: Want, now: Instant) -> [Effect]? {
-        let known: Holders = holders[want.log] ?? [:]
-        if isMet(want.level, at: want.through, by: known) || want.until <= now {
-            return [.answer(want.number, reached(want.level, at: want.through, by: known))]
+    package mutating func track(_ write: PendingWrite, now: Instant) -> [Effect]? {
+        let known: Holders = holders[write.log] ?? [:]
+        if isMet(write.level, at: write.through, by: known) || write.deadline <= now {
+            return [.complete(write.number, status(write.level, at: write.through, by: known))]
         }
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
-        waiting[want.log, default: []].append(want)
+        waiting[write.log, default: []].append(write)
         // Replicas acknowledge only whole commits.
-        let commit = commit(want.log, at: want.through)
-        var effects: [Effect] = commit == nil ? [.measure(want.log)] : []
-        let through = commit?.last ?? want.through
-        if asked[want.log]?[want.level]?.through ?? 0 < through {
-            asked[want.log, default: [:]][want.level] = (through, now)
-            effects.append(.ask(want.log, through: through, want.level))
+        let commit = commit(write.log, at: write.through)
+        var effects: [Effect] = commit == nil ? [.readLogEnd(write.log)] : []
+        let through = commit?.last ?? write.through
+        if requested[write.log]?[write.level]?.through ?? 0 < through {
+            requested[write.log, default: [:]][write.level] = (through, now)
+            effects.append(.requestAck(write.log, through: through, write.level))
         }
         return effects
     }
 
-    package func reached(_ log: LogName, _ through: UInt64, level: AckLevel) -> Reached {
-        reached(level, at: through, by: holders[log] ?? [:])
+    package func status(_ log: LogName, _ through: UInt64, level: AckLevel) -> Status {
+        status(level, at: through, by: holders[log] ?? [:])
     }
 
-    private func reached(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Reached {
+    private func status(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Status {
         var nodes: [NodeID] = []
         nodes.reserveCapacity(known.count + 1)
-        for (node, holder) in known where holder.run.holds(sequence) { nodes.append(node) }
+        for (node, holder) in known where holder.range.contains(sequence) { nodes.append(node) }
         nodes.sort()
         nodes.insert(own, at: 0)
-        return Reached(holders: nodes, isMet: isMet(level, at: sequence, by: known))
+        return Status(holders: nodes, isMet: isMet(level, at: sequence, by: known))
     }
 
     private func isMet(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Bool {
         switch level {
         case .local: true
         case .site(let count):
-            known.values.count(where: { $0.standing.isNear && $0.run.holds(sequence) }) + 1 >= count
+            known.values.count(where: { $0.role.isSameSite && $0.range.contains(sequence) }) + 1
+                >= count
         case .central:
-            standing.isCentral
-                || known.values.contains { $0.standing.isCentral && $0.run.holds(sequence) }
+            role.isCentral
+                || known.values.contains { $0.role.isCentral && $0.range.contains(sequence) }
         }
     }
 
     /// When the first waiting write times out. This visits all of them.
-    package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.until).min() }
+    package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.deadline).min() }
 
     /// Whether a write up to a sequence number still waits for a level.
     package func isWaiting(_ log: LogName, through: UInt64, for level: AckLevel) -> Bool {
@@ -169,40 +170,41 @@ package struct Acknowledgements: Sendable {
     }
 
     /// Whether earlier acks of the same replica already cover this one.
-    package func knows(_ holding: Holding) -> Bool {
-        holders[holding.log]?[holding.holder].map {
-            $0.run.through >= holding.run.through && $0.run.after <= holding.run.after
+    package func isRedundant(_ ack: ReplicaAck) -> Bool {
+        holders[ack.log]?[ack.holder].map {
+            $0.range.through >= ack.range.through && $0.range.after <= ack.range.after
         } ?? false
     }
 
     /// Records an ack of a local log. The caller must have verified its signature.
-    package mutating func hear(
-        _ holding: Holding, from standing: Standing
+    package mutating func receive(
+        _ ack: ReplicaAck, from role: ReplicaRole
     ) -> (verdict: Verdict, effects: [Effect]) {
-        let (log, run) = (holding.log, holding.run)
-        if knows(holding) { return (.counts, []) }
-        let known: Digest? =
-            if let commit = commit(log, at: run.through), commit.last == run.through {
+        let (log, range) = (ack.log, ack.range)
+        if isRedundant(ack) { return (.accepted, []) }
+        let expectedHash: Digest? =
+            if let commit = commit(log, at: range.through), commit.last == range.through {
                 commit.id(in: mesh)
-            } else if let end = measured[log], end.through == run.through {
+            } else if let end = logEnds[log], end.through == range.through {
                 end.commit
             } else {
                 nil
             }
-        guard known == run.commit else {
-            return (.otherCommit, known == nil ? [.measure(log)] : [])
+        guard expectedHash == range.commit else {
+            return (.commitMismatch, expectedHash == nil ? [.readLogEnd(log)] : [])
         }
         if holders[log] == nil, holders.count >= Self.logsMax {
             holders = holders.filter { waiting[$0.key] != nil }
         }
         // Extend the replica's earlier range if no gap separates it from this one.
-        let before = holders[log]?[holding.holder].flatMap {
-            $0.run.through >= run.after ? $0.run.after : nil
+        let earlierStart = holders[log]?[ack.holder].flatMap {
+            $0.range.through >= range.after ? $0.range.after : nil
         }
-        let all = HeldRun(
-            after: min(before ?? run.after, run.after), through: run.through, commit: run.commit)
-        holders[log, default: [:]][holding.holder] = (all, standing)
-        return (.counts, answer(in: log, expiringAt: nil))
+        let merged = StoredRange(
+            after: min(earlierStart ?? range.after, range.after), through: range.through,
+            commit: range.commit)
+        holders[log, default: [:]][ack.holder] = (merged, role)
+        return (.accepted, completeWrites(in: log, expiringAt: nil))
     }
 
     package func isWaiting(_ log: LogName) -> Bool { waiting[log] != nil }
@@ -214,24 +216,27 @@ package struct Acknowledgements: Sendable {
     }
 
     /// Takes the result of `Effect.readLogEnd`.
-    package mutating func ends(_ log: LogName, at through: UInt64, with commit: Digest) {
-        if measured[log] == nil, measured.count >= Self.logsMax { measured = [:] }
-        measured[log] = (through, commit)
+    package mutating func setLogEnd(_ log: LogName, at through: UInt64, with commit: Digest) {
+        if logEnds[log] == nil, logEnds.count >= Self.logsMax { logEnds = [:] }
+        logEnds[log] = (through, commit)
     }
 
     /// Completes the writes of a log that have reached their level or their deadline.
-    private mutating func answer(in log: LogName, expiringAt now: Instant?) -> [Effect] {
-        guard var wants = waiting.removeValue(forKey: log) else { return [] }
+    private mutating func completeWrites(in log: LogName, expiringAt now: Instant?) -> [Effect] {
+        guard var writes = waiting.removeValue(forKey: log) else { return [] }
         let known: Holders = holders[log] ?? [:]
         var effects: [Effect] = []
-        wants.removeAll { want in
-            let isExpired: Bool = now.map { want.until <= $0 } ?? false
-            guard isExpired || isMet(want.level, at: want.through, by: known) else { return false }
-            effects.append(.answer(want.number, reached(want.level, at: want.through, by: known)))
+        writes.removeAll { write in
+            let isExpired: Bool = now.map { write.deadline <= $0 } ?? false
+            guard isExpired || isMet(write.level, at: write.through, by: known) else {
+                return false
+            }
+            effects.append(
+                .complete(write.number, status(write.level, at: write.through, by: known)))
             return true
         }
         waitingCount -= effects.count
-        if wants.isEmpty { asked[log] = nil } else { waiting[log] = wants }
+        if writes.isEmpty { requested[log] = nil } else { waiting[log] = writes }
         return effects
     }
 
@@ -239,12 +244,12 @@ package struct Acknowledgements: Sendable {
     package mutating func tick(now: Instant) -> [Effect] {
         if waiting.isEmpty { return [] }
         var effects: [Effect] = []
-        for log in waiting.keys.sorted() { effects += answer(in: log, expiringAt: now) }
-        for (log, levels) in asked.sorted(by: { $0.key < $1.key }) {
+        for log in waiting.keys.sorted() { effects += completeWrites(in: log, expiringAt: now) }
+        for (log, levels) in requested.sorted(by: { $0.key < $1.key }) {
             for (level, last) in levels.sorted(by: { $0.key.name < $1.key.name })
-            where now.since(last.at) >= Self.askInterval {
-                asked[log]?[level]?.at = now
-                effects.append(.ask(log, through: last.through, level))
+            where now.since(last.at) >= Self.retryInterval {
+                requested[log]?[level]?.at = now
+                effects.append(.requestAck(log, through: last.through, level))
             }
         }
         return effects

@@ -6,40 +6,40 @@ package import MeshCrypto
 /// A replica's acknowledgement that a range of a log is on its disk.
 ///
 /// It is signed, so that a relay cannot forge it. The article `Acknowledgements` has the layout.
-package struct Holding: Hashable, Sendable {
+package struct ReplicaAck: Hashable, Sendable {
     package let holder: NodeID
     package let log: LogName
     /// Each record in the range either arrived intact or had been superseded by its own author.
-    package let run: HeldRun
+    package let range: StoredRange
     package let signature: Signature
 
     /// Signs an acknowledgement with the replica's node key.
     package init(
-        of log: LogName, _ run: HeldRun, key: SigningKey, mesh: MeshID
+        of log: LogName, _ range: StoredRange, key: SigningKey, mesh: MeshID
     ) {
         holder = key.publicKey.node
         self.log = log
-        self.run = run
-        let body = Self.body(holder, log, run: run)
+        self.range = range
+        let body = Self.body(holder, log, range: range)
         signature = key.sign(body, for: .holding, in: mesh)
     }
 
     private static func body(
-        _ holder: NodeID, _ log: LogName, run: HeldRun
+        _ holder: NodeID, _ log: LogName, range: StoredRange
     ) -> [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.append(holder)
         writer.scope(log.scope)
         writer.author(log.author)
-        writer.u64(run.after)
-        writer.u64(run.through)
-        writer.append(run.commit)
+        writer.u64(range.after)
+        writer.u64(range.through)
+        writer.append(range.commit)
         return writer.bytes
     }
 
     /// The signed fields, then the signature.
     package var encoded: [UInt8] {
-        Self.body(holder, log, run: run) + signature.bytes
+        Self.body(holder, log, range: range) + signature.bytes
     }
 
     /// Does not check the signature; call `isAuthentic` for that.
@@ -47,10 +47,10 @@ package struct Holding: Hashable, Sendable {
         var reader = WireReader(bytes)
         holder = try reader.bytes32()
         log = LogName(scope: try reader.scope(), author: try reader.author())
-        run = HeldRun(
+        range = StoredRange(
             after: try reader.sequence(orZero: true), through: try reader.sequence(),
             commit: try reader.bytes32())
-        guard run.after < run.through else { throw .invalid("end of the log") }
+        guard range.after < range.through else { throw .invalid("end of the log") }
         signature = try reader.signature()
         try reader.finish()
     }
@@ -58,6 +58,6 @@ package struct Holding: Hashable, Sendable {
     /// Verifies the signature. The holder's key must have been validated with its certificate.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         VerifyingKey(holder).verify(
-            signature, of: Self.body(holder, log, run: run), for: .holding, in: mesh)
+            signature, of: Self.body(holder, log, range: range), for: .holding, in: mesh)
     }
 }

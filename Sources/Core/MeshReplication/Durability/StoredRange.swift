@@ -3,7 +3,7 @@
 package import MeshCore
 
 /// The sequence numbers `(after, through]` of a log that a replica has on its disk.
-package struct HeldRun: Hashable, Sendable {
+package struct StoredRange: Hashable, Sendable {
     package let after: UInt64
     package let through: UInt64
     /// The hash of the commit that ends at `through`. Commits form a hash chain, so it identifies
@@ -16,5 +16,5 @@ package struct HeldRun: Hashable, Sendable {
         self.commit = commit
     }
 
-    package func holds(_ place: UInt64) -> Bool { after < place && place <= through }
+    package func contains(_ sequence: UInt64) -> Bool { after < sequence && sequence <= through }
 }

@@ -49,13 +49,13 @@ package enum FieldObject {
             return patch
         }
         let old = target.flatMap { try? members(of: $0) } ?? []
-        let news = Dictionary(
+        let changesByName = Dictionary(
             changes.map { ($0.name, $0.value) }, uniquingKeysWith: { first, _ in first })
         var merged: [Member] = []
         var names: Set<[UInt8]> = []
         for member in old {
             names.insert(member.name)
-            guard let change = news[member.name] else {
+            guard let change = changesByName[member.name] else {
                 merged.append(member)
                 continue
             }

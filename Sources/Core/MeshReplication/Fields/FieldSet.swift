@@ -9,7 +9,7 @@ package import MeshCore
 package struct FieldSet: Sendable {
     package struct Field: Sendable {
         /// The index of the version that reads return.
-        package var shown: Int
+        package var winner: Int
         /// The indices of the versions that are concurrent with the winner.
         package var siblings: [Int] = []
     }
@@ -24,13 +24,13 @@ package struct FieldSet: Sendable {
         records = versions.map(\.record)
         for (index, version) in versions.enumerated() {
             guard var field = fields[version.record.part] else {
-                fields[version.record.part] = Field(shown: index)
+                fields[version.record.part] = Field(winner: index)
                 continue
             }
-            let shown = versions[field.shown]
+            let shown = versions[field.winner]
             if (version.record.stamp, version.dot) > (shown.record.stamp, shown.dot) {
-                field.siblings.append(field.shown)
-                field.shown = index
+                field.siblings.append(field.winner)
+                field.winner = index
             } else {
                 field.siblings.append(index)
             }
@@ -44,14 +44,14 @@ package struct FieldSet: Sendable {
 
     /// Whether the object exists, even if it has no fields.
     package var holdsValue: Bool {
-        fields.values.contains { records[$0.shown].kind == .put }
+        fields.values.contains { records[$0.winner].kind == .put }
     }
 
     /// The JSON object, with its fields sorted by name.
     package var object: [UInt8] {
-        let shown = fields.filter { !$0.key.isEmpty && records[$0.value.shown].kind == .put }
+        let shown = fields.filter { !$0.key.isEmpty && records[$0.value.winner].kind == .put }
         return FieldObject.encode(
             shown.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-                .map { ($0.key, records[$0.value.shown].body) })
+                .map { ($0.key, records[$0.value.winner].body) })
     }
 }

@@ -13,7 +13,7 @@ package struct Checkpoint: Hashable, Sendable {
     package static let scopesMax = 64
 
     /// How much of one log the consumer has received.
-    package struct Told: Hashable, Sendable {
+    package struct DeliveredPrefix: Hashable, Sendable {
         /// Every live record up to this sequence number was delivered.
         package let through: UInt64
         /// A prefix of the hash of the commit that contains `through`, or 0 if it is unknown.
@@ -32,38 +32,40 @@ package struct Checkpoint: Hashable, Sendable {
     /// A short hash of the server that issued the checkpoint.
     private let server: UInt64
     /// The logs that are listed individually, by scope and short hash of the author.
-    private var logs: [Scope: [UInt64: Told]] = [:]
+    private var logs: [Scope: [UInt64: DeliveredPrefix]] = [:]
     /// The remaining logs, in compact form. Each scope's number of parts is a power of two.
-    private var rest: [Scope: [Part]] = [:]
+    private var summaries: [Scope: [Part]] = [:]
     /// Salts the checksums in `summaries`.
     private var salt: UInt64 = 0
 
     package init(by server: NodeID) { self.server = Self.short(server) }
 
-    package func isBy(_ server: NodeID) -> Bool { self.server == Self.short(server) }
+    package func isIssuedBy(_ server: NodeID) -> Bool { self.server == Self.short(server) }
 
-    package mutating func note(_ told: Told, of log: LogName) {
-        logs[log.scope, default: [:]][Self.short(log.author)] = told
+    package mutating func set(_ progress: DeliveredPrefix, of log: LogName) {
+        logs[log.scope, default: [:]][Self.short(log.author)] = progress
     }
 
     /// Replaces the entries of some completely delivered logs with checksums.
     ///
     /// - Parameter salt: A random number.
-    package func summing(_ ended: some Sequence<LogName>, salt: UInt64) -> Checkpoint {
-        var short = self
-        short.salt = salt
-        var groups: [Scope: [(author: UInt64, told: Told)]] = [:]
+    package func compacting(_ ended: some Sequence<LogName>, salt: UInt64) -> Checkpoint {
+        var compact = self
+        compact.salt = salt
+        var groups: [Scope: [(author: UInt64, progress: DeliveredPrefix)]] = [:]
         for log in ended {
             let author = Self.short(log.author)
-            guard let told = short.logs[log.scope]?.removeValue(forKey: author) else { continue }
-            groups[log.scope, default: []].append((author, told))
+            guard let progress = compact.logs[log.scope]?.removeValue(forKey: author) else {
+                continue
+            }
+            groups[log.scope, default: []].append((author, progress))
         }
         for (scope, group) in groups {
             let count = Part.parts(for: group.count)
             let parts = Dictionary(grouping: group) { Part.index(of: $0.author, among: count) }
-            short.rest[scope] = (0..<count).map { Part(of: parts[$0] ?? [], salt: salt) }
+            compact.summaries[scope] = (0..<count).map { Part(of: parts[$0] ?? [], salt: salt) }
         }
-        return short
+        return compact
     }
 
     /// Reverses `compacting` by matching the checksums against this server's logs.
@@ -72,37 +74,40 @@ package struct Checkpoint: Hashable, Sendable {
     ///   - localEnds: The ends of the logs that this server has in full.
     ///   - scopes: Whether the consumer still reads a scope. Other scopes' checksums are dropped.
     /// - Returns: Nil if this server lacks one of the logs, or has too many others.
-    package func naming(
-        by here: [LogName: Told], in scopes: (Scope) -> Bool
+    package func expanded(
+        using localEnds: [LogName: DeliveredPrefix], in scopes: (Scope) -> Bool
     ) -> Checkpoint? {
-        var whole = self
-        (whole.rest, whole.salt) = ([:], 0)
-        for (scope, parts) in rest where scopes(scope) {
-            var groups = [[(author: UInt64, told: Told)]](repeating: [], count: parts.count)
-            for (log, told) in here where log.scope == scope {
+        var result = self
+        (result.summaries, result.salt) = ([:], 0)
+        for (scope, parts) in summaries where scopes(scope) {
+            var groups = [[(author: UInt64, progress: DeliveredPrefix)]](
+                repeating: [], count: parts.count)
+            for (log, progress) in localEnds where log.scope == scope {
                 let author = Self.short(log.author)
                 if logs[scope]?[author] == nil {
-                    groups[Part.index(of: author, among: parts.count)].append((author, told))
+                    groups[Part.index(of: author, among: parts.count)].append((author, progress))
                 }
             }
             for (part, group) in zip(parts, groups) {
-                guard let meant = part.pick(from: group, salt: salt) else { return nil }
-                for log in meant { whole.logs[scope, default: [:]][log.author] = log.told }
+                guard let matched = part.pick(from: group, salt: salt) else { return nil }
+                for log in matched { result.logs[scope, default: [:]][log.author] = log.progress }
             }
         }
-        return whole
+        return result
     }
 
     /// The number of individually listed logs in each scope.
     package var counts: [Scope: Int] { logs.mapValues(\.count) }
 
     /// Returns nil for a log that is not listed.
-    package func told(of log: LogName) -> Told? { logs[log.scope]?[Self.short(log.author)] }
+    package func progress(of log: LogName) -> DeliveredPrefix? {
+        logs[log.scope]?[Self.short(log.author)]
+    }
 
     /// Whether the consumer's progress includes a version.
     package func covers(_ dot: Dot, in scope: Scope) -> Bool {
         dot.sequence
-            <= told(of: LogName(scope: scope, author: dot.author))?.through ?? 0
+            <= progress(of: LogName(scope: scope, author: dot.author))?.through ?? 0
     }
 
     private static func short(_ digest: Digest) -> UInt64 {
@@ -119,7 +124,7 @@ package struct Checkpoint: Hashable, Sendable {
 
     /// Nil if the checkpoint exceeds a limit.
     package var encoded: [UInt8]? {
-        let scopes = Set(logs.keys).union(rest.keys).sorted()
+        let scopes = Set(logs.keys).union(summaries.keys).sorted()
         guard scopes.count <= Self.scopesMax else { return nil }
         var writer = WireWriter()
         writer.u8(1)
@@ -130,12 +135,12 @@ package struct Checkpoint: Hashable, Sendable {
             guard authors.count <= Self.byteCountMax / 17 else { return nil }
             writer.scope(scope)
             writer.count(authors.count)
-            for (author, told) in authors.sorted(by: { $0.key < $1.key }) {
+            for (author, progress) in authors.sorted(by: { $0.key < $1.key }) {
                 writer.u64(author)
-                writer.varint(told.through)
-                writer.u64(told.commit)
+                writer.varint(progress.through)
+                writer.u64(progress.commit)
             }
-            let parts = rest[scope] ?? []
+            let parts = summaries[scope] ?? []
             writer.count(parts.count)
             for part in parts {
                 // A hostile node can choose generations that all fall into the same part.
@@ -145,7 +150,7 @@ package struct Checkpoint: Hashable, Sendable {
             }
             if writer.bytes.count > Self.byteCountMax { return nil }
         }
-        if !rest.isEmpty { writer.u64(salt) }
+        if !summaries.isEmpty { writer.u64(salt) }
         return writer.bytes.count > Self.byteCountMax ? nil : writer.bytes
     }
 
@@ -165,16 +170,16 @@ package struct Checkpoint: Hashable, Sendable {
             let parts = try Self.parts(from: &reader)
             guard !authors.isEmpty || !parts.isEmpty else { throw .invalid("logs") }
             if !authors.isEmpty { logs[scope] = authors }
-            if !parts.isEmpty { rest[scope] = parts }
+            if !parts.isEmpty { summaries[scope] = parts }
         }
-        if !rest.isEmpty { salt = try reader.u64() }
+        if !summaries.isEmpty { salt = try reader.u64() }
         try reader.finish()
     }
 
     private static func authors(
         from reader: inout WireReader
-    ) throws(WireError) -> [UInt64: Told] {
-        var authors: [UInt64: Told] = [:]
+    ) throws(WireError) -> [UInt64: DeliveredPrefix] {
+        var authors: [UInt64: DeliveredPrefix] = [:]
         var last: UInt64?
         for _ in 0..<(try reader.count("logs", limit: byteCountMax / 17)) {
             let author = try reader.u64()
@@ -182,7 +187,7 @@ package struct Checkpoint: Hashable, Sendable {
             last = author
             let through = try reader.varint()
             guard (1...Dot.sequenceMax).contains(through) else { throw .invalid("sequence") }
-            authors[author] = Told(through: through, short: try reader.u64())
+            authors[author] = DeliveredPrefix(through: through, short: try reader.u64())
         }
         return authors
     }

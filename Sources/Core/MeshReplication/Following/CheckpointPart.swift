@@ -25,7 +25,7 @@ extension Checkpoint {
         }
 
         /// - Parameter salt: A random number, so that nobody can craft logs whose sums collide.
-        init(of logs: some Collection<(author: UInt64, told: Told)>, salt: UInt64) {
+        init(of logs: some Collection<(author: UInt64, progress: DeliveredPrefix)>, salt: UInt64) {
             self.init(count: logs.count, sum: logs.reduce(0) { $0 &+ Self.hash($1, salt) })
         }
 
@@ -42,20 +42,22 @@ extension Checkpoint {
             parts == 1 ? 0 : Int(author >> UInt64(64 - parts.trailingZeroBitCount))
         }
 
-        private static func hash(_ log: (author: UInt64, told: Told), _ salt: UInt64) -> UInt64 {
+        private static func hash(_ log: (author: UInt64, progress: DeliveredPrefix), _ salt: UInt64)
+            -> UInt64
+        {
             var writer = WireWriter(reserving: 32)
             writer.u64(salt)
             writer.u64(log.author)
-            writer.u64(log.told.through)
-            writer.u64(log.told.commit)
+            writer.u64(log.progress.through)
+            writer.u64(log.progress.commit)
             return Blake2b.hash(writer.bytes).array.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
         }
 
         /// Finds the subset of a server's logs that matches this part. Returns nil if the search
         /// fails.
         func pick(
-            from logs: [(author: UInt64, told: Told)], salt: UInt64
-        ) -> [(author: UInt64, told: Told)]? {
+            from logs: [(author: UInt64, progress: DeliveredPrefix)], salt: UInt64
+        ) -> [(author: UInt64, progress: DeliveredPrefix)]? {
             if count == 0 { return [] }
             let surplus = logs.count - count
             // This limits the search to about 40,000 subsets.
@@ -74,10 +76,10 @@ extension Checkpoint {
             _ count: Int, of hashes: ArraySlice<UInt64>, with sum: UInt64
         ) -> [Int]? {
             if count == 0 { return sum & sumMask == 0 ? [] : nil }
-            for place in hashes.indices {
-                let rest = hashes[(place + 1)...]
-                if let found = find(count - 1, of: rest, with: sum &- hashes[place]) {
-                    return [place] + found
+            for index in hashes.indices {
+                let rest = hashes[(index + 1)...]
+                if let found = find(count - 1, of: rest, with: sum &- hashes[index]) {
+                    return [index] + found
                 }
             }
             return nil

@@ -44,10 +44,10 @@ package struct DotSet: Hashable, Sendable {
 
     /// The first ranges, in the order of the encoding.
     package func prefix(rangeCount: Int) -> DotSet {
-        var (part, room): ([Author: SequenceSet], Int) = ([:], rangeCount)
-        for (author, set) in logs.sorted(by: { $0.key < $1.key }) where room > 0 {
-            part[author] = SequenceSet(Array(set.ranges.prefix(room)))
-            room -= set.ranges.count
+        var (part, capacity): ([Author: SequenceSet], Int) = ([:], rangeCount)
+        for (author, set) in logs.sorted(by: { $0.key < $1.key }) where capacity > 0 {
+            part[author] = SequenceSet(Array(set.ranges.prefix(capacity)))
+            capacity -= set.ranges.count
         }
         return DotSet(part)
     }

@@ -12,7 +12,7 @@ package struct Erasure: Hashable, Sendable {
     package static let namespace = "_erasures"
     package static let contentType = "application/vnd.mesh.erasure"
     package static let targetsMax = 1000
-    package static let placesMax = 512
+    package static let cutoffsMax = 512
     private static let byteCountMax = 60_000
 
     /// A key, or all keys with a prefix.
@@ -60,7 +60,7 @@ package struct Erasure: Hashable, Sendable {
     package let before: UInt64
     package let targets: [Target]
     /// Versions up to these dots are erased whatever their timestamps, since a clock may be ahead.
-    package let places: Context
+    package let cutoffs: Context
     /// The signed bytes.
     package let body: [UInt8]
     private let signer: Bytes32
@@ -71,7 +71,7 @@ package struct Erasure: Hashable, Sendable {
     ///
     /// - Throws: If a limit is exceeded, or the scope is built in.
     package init(
-        of targets: [Target], in scope: Scope, before: UInt64, places: Context, key: SigningKey,
+        of targets: [Target], in scope: Scope, before: UInt64, cutoffs: Context, key: SigningKey,
         mesh: MeshID
     ) throws(WireError) {
         var writer = WireWriter()
@@ -83,7 +83,7 @@ package struct Erasure: Hashable, Sendable {
             writer.count(target.prefixLength.map { $0 + 1 } ?? 0)
             writer.append(target.hash)
         }
-        places.encode(to: &writer)
+        cutoffs.encode(to: &writer)
         guard writer.bytes.count <= Self.byteCountMax else {
             throw .tooLong("erasure", writer.bytes.count, limit: Self.byteCountMax)
         }
@@ -115,7 +115,7 @@ package struct Erasure: Hashable, Sendable {
         var reader = WireReader(body)
         guard try reader.u8() == 1 else { throw .invalid("erasure version") }
         scope = try reader.scope()
-        guard !scope.isOfMesh else { throw .invalid("scope") }
+        guard !scope.isBuiltIn else { throw .invalid("scope") }
         before = try reader.u64()
         guard before < UInt64.max >> 17 else { throw .invalid("time") }
         var targets: [Target] = []
@@ -123,9 +123,9 @@ package struct Erasure: Hashable, Sendable {
             targets.append(try Target(from: &reader))
         }
         self.targets = targets
-        places = try Context(from: &reader)
-        guard places.dots.count <= Self.placesMax else {
-            throw .tooLong("places", places.dots.count, limit: Self.placesMax)
+        cutoffs = try Context(from: &reader)
+        guard cutoffs.dots.count <= Self.cutoffsMax else {
+            throw .tooLong("places", cutoffs.dots.count, limit: Self.cutoffsMax)
         }
         try reader.finish()
     }
@@ -147,7 +147,7 @@ package struct Erasure: Hashable, Sendable {
     }
 
     /// Whether its signing key is current, or it was put on the allowlist when the key was retired.
-    package func stands(under root: RootDocument) -> Bool {
-        root.standing(of: signer, as: .enrol, of: body, for: .erasure) == .good
+    package func isValid(under root: RootDocument) -> Bool {
+        root.status(of: signer, as: .enrol, of: body, for: .erasure) == .trusted
     }
 }

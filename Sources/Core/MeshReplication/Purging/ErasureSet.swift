@@ -4,14 +4,14 @@ package import MeshCore
 
 /// The erasures of one scope, indexed by target.
 package struct ErasureSet: Sendable {
-    private struct Reach {
+    private struct Extent {
         var before: UInt64 = 0
-        var places: [Dot] = []
+        var cutoffs: [Dot] = []
     }
 
     private let scope: Scope
     private let mesh: MeshID
-    private var reach: [Erasure.Target: Reach] = [:]
+    private var extents: [Erasure.Target: Extent] = [:]
     private var prefixLengths: Set<Int> = []
     /// The ids of the erasures, the newest first.
     package let ids: [String]
@@ -26,34 +26,36 @@ package struct ErasureSet: Sendable {
         (ids, all) = (sorted.map(\.key), sorted.map(\.value))
         for erasure in erasures {
             for target in erasure.targets {
-                var merged = reach[target] ?? Reach()
+                var merged = extents[target] ?? Extent()
                 merged.before = max(merged.before, erasure.before)
-                merged.places =
-                    merged.places.isEmpty
-                    ? erasure.places.dots : merged.places + erasure.places.dots
-                reach[target] = merged
+                merged.cutoffs =
+                    merged.cutoffs.isEmpty
+                    ? erasure.cutoffs.dots : merged.cutoffs + erasure.cutoffs.dots
+                extents[target] = merged
                 if let length = target.prefixLength { prefixLengths.insert(length) }
             }
         }
     }
 
     /// The parts of a file count as versions of the file's key.
-    private func matches(_ stored: RecordKey) -> [Reach] {
+    private func matches(_ stored: RecordKey) -> [Extent] {
         let key: RecordKey = FilePart.owner(of: stored) ?? stored
         let bytes = key.utf8
         let prefixes = prefixLengths.filter { $0 <= bytes.count }.map {
             Erasure.Target(prefix: bytes[..<$0], in: scope, mesh: mesh)
         }
         return (prefixes + [Erasure.Target(key: key, in: scope, mesh: mesh)]).compactMap {
-            reach[$0]
+            extents[$0]
         }
     }
 
     /// Whether a version is erased.
     package func covers(_ record: Record, at dot: Dot) -> Bool {
-        matches(record.key).contains { reach in
-            record.stamp.milliseconds <= reach.before
-                || reach.places.contains { $0.author == dot.author && dot.sequence <= $0.sequence }
+        matches(record.key).contains { extent in
+            record.stamp.milliseconds <= extent.before
+                || extent.cutoffs.contains {
+                    $0.author == dot.author && dot.sequence <= $0.sequence
+                }
         }
     }
 
@@ -77,8 +79,8 @@ package struct ErasureSet: Sendable {
 
     /// The time and the dots up to which a key's versions are erased.
     package func bounds(of key: RecordKey) -> (before: UInt64, places: [Dot]) {
-        let all: [Reach] = matches(key)
-        return (all.map(\.before).max() ?? 0, all.flatMap(\.places))
+        let all: [Extent] = matches(key)
+        return (all.map(\.before).max() ?? 0, all.flatMap(\.cutoffs))
     }
 
     /// The lowest timestamp with which a new version survives; nil if the key was never erased.

@@ -17,7 +17,7 @@ package struct PurgeList: Hashable, Sendable {
     private static let misdatedPart: String = "0/misdated"
 
     /// The listed sequence numbers of one node, by writer generation.
-    package private(set) var logs: [Life: SequenceSet] = [:]
+    package private(set) var logs: [WriterGeneration: SequenceSet] = [:]
     /// How many records of the scope the signer knew. A server that knows fewer may lack the
     /// successors of listed versions.
     package var knownCount: UInt64 = 0
@@ -47,7 +47,9 @@ package struct PurgeList: Hashable, Sendable {
     }
 
     private static func key(of log: LogName, part: String) -> RecordKey {
-        let (node, bucket) = (Hex.encode(log.author.node.array), log.author.life.value % buckets)
+        let (node, bucket) = (
+            Hex.encode(log.author.node.array), log.author.generation.value % buckets
+        )
         let text = "\(log.scope.namespace)/\(node)/\(bucket)/\(part)"
         guard let key = try? RecordKey(text) else {
             preconditionFailure("'\(text)' is a valid key")
@@ -63,15 +65,15 @@ package struct PurgeList: Hashable, Sendable {
     }
 
     /// The union of the versions of a list. Admission has refused malformed ones.
-    package init(uniting versions: some Sequence<Record>) {
+    package init(merging versions: some Sequence<Record>) {
         for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
             logs = logs.isEmpty ? list.logs : logs.merging(list.logs) { $0.union($1) }
             knownCount = max(knownCount, list.knownCount)
         }
     }
 
-    package mutating func add(_ set: SequenceSet, of life: Life) {
-        if !set.ranges.isEmpty { logs[life] = logs[life]?.union(set) ?? set }
+    package mutating func add(_ set: SequenceSet, of generation: WriterGeneration) {
+        if !set.ranges.isEmpty { logs[generation] = logs[generation]?.union(set) ?? set }
     }
 
     package var encoded: [UInt8] {
@@ -79,8 +81,8 @@ package struct PurgeList: Hashable, Sendable {
         writer.u8(1)
         writer.varint(knownCount)
         writer.count(logs.count)
-        for (life, set) in logs.sorted(by: { $0.key.value < $1.key.value }) {
-            writer.u64(life.value)
+        for (generation, set) in logs.sorted(by: { $0.key.value < $1.key.value }) {
+            writer.u64(generation.value)
             set.encode(to: &writer)
         }
         return writer.bytes
@@ -92,10 +94,10 @@ package struct PurgeList: Hashable, Sendable {
         knownCount = try reader.varint()
         var previous: UInt64?
         for _ in 0..<(try reader.count("logs", limit: Record.bodyBytesMax)) {
-            let life = try reader.u64()
-            if let previous, previous >= life { throw .unordered("logs") }
-            logs[Life(life)] = try SequenceSet(from: &reader)
-            previous = life
+            let generation = try reader.u64()
+            if let previous, previous >= generation { throw .unordered("logs") }
+            logs[WriterGeneration(generation)] = try SequenceSet(from: &reader)
+            previous = generation
         }
         try reader.finish()
     }

@@ -43,7 +43,7 @@ package struct Commit: Hashable, Sendable {
     package var sequences: [UInt64] { proof.presentOffsets.map { header.sequence(at: $0) } }
 
     /// Merges two subsets of one commit. Returns nil if the headers differ or a proof is malformed.
-    package func uniting(_ other: Commit) -> Commit? {
+    package func merging(_ other: Commit) -> Commit? {
         guard other.header == header, let proof = proof.merging(other.proof) else { return nil }
         var all = Dictionary(uniqueKeysWithValues: zip(other.proof.presentOffsets, other.records))
         all.merge(zip(self.proof.presentOffsets, records)) { $1 }
@@ -74,14 +74,14 @@ package struct Commit: Hashable, Sendable {
     /// Decodes a commit that has its own `AuthorTable`, without verifying it.
     package init(from reader: inout WireReader) throws(WireError) {
         var table = try AuthorTable(from: &reader)
-        var room = SyncSpecification.expandedBytesMax
-        try self.init(from: &reader, &table, room: &room)
+        var bytesLeft = SyncSpecification.expandedBytesMax
+        try self.init(from: &reader, &table, bytesLeft: &bytesLeft)
         try table.finish()
     }
 
     /// - Parameter bytesLeft: The remaining budget for the records in their expanded form.
     init(
-        from reader: inout WireReader, _ table: inout AuthorTable, room: inout Int
+        from reader: inout WireReader, _ table: inout AuthorTable, bytesLeft: inout Int
     ) throws(WireError) {
         header = try CommitHeader(
             decoding: reader.medium("commit header", limit: CommitHeader.byteCountMax))
@@ -91,11 +91,11 @@ package struct Commit: Hashable, Sendable {
         for _ in 0..<proof.presentCount {
             let compact = try reader.long("record", limit: Record.byteCountMax)
             let record = try Record.expanded(compact, &table)
-            guard record.count <= room else {
+            guard record.count <= bytesLeft else {
                 throw .tooLong(
                     "records", record.count, limit: SyncSpecification.expandedBytesMax)
             }
-            room -= record.count
+            bytesLeft -= record.count
             records.append(record)
         }
         self.records = records

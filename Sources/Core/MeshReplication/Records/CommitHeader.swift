@@ -74,7 +74,7 @@ package struct CommitHeader: Hashable, Sendable {
         writer.append(policy.hash)
         writer.count(inherits.count)
         for entry in inherits {
-            writer.u64(entry.life.value)
+            writer.u64(entry.generation.value)
             writer.varint(entry.through)
         }
         extensions.encode(to: &writer)
@@ -99,12 +99,14 @@ package struct CommitHeader: Hashable, Sendable {
         inherits.reserveCapacity(inheritedCount)
         for _ in 0..<inheritedCount {
             let entry = Inheritance(
-                life: Life(try reader.u64()), through: try reader.shortSequence())
-            if inherits.contains(where: { $0.life == entry.life }) {
+                generation: WriterGeneration(try reader.u64()), through: try reader.shortSequence())
+            if inherits.contains(where: { $0.generation == entry.generation }) {
                 throw .invalid("a life twice")
             }
-            if entry.life.isSeal { throw .invalid("a life that inherits a seal") }
-            guard entry.life != author.life else { throw .invalid("a life that inherits itself") }
+            if entry.generation.isSummary { throw .invalid("a life that inherits a seal") }
+            guard entry.generation != author.generation else {
+                throw .invalid("a life that inherits itself")
+            }
             inherits.append(entry)
         }
         guard inherits.isEmpty || first == 1 else { throw .invalid("lives in a later commit") }
@@ -115,30 +117,39 @@ package struct CommitHeader: Hashable, Sendable {
             throw .tooLong("commit header", bytes.count, limit: Self.byteCountMax)
         }
         guard (first == 1) == (previous == .zero) else { throw .invalid("previous commit") }
-        if author.life.isSeal, last != 1 || root != .zero { throw .invalid("a seal with records") }
+        if author.generation.isSummary, last != 1 || root != .zero {
+            throw .invalid("a seal with records")
+        }
     }
 
     /// Creates the only commit of a lineage summary, which has no records.
     ///
     /// It is deterministic, so two copies of a node that summarise one lineage sign the same
     /// header.
-    package init(sealing lineage: [Inheritance], of node: NodeID, in scope: Scope, policy: PolicyID)
-    {
+    package init(
+        summarising lineage: [Inheritance], of node: NodeID, in scope: Scope, policy: PolicyID
+    ) {
         var writer = WireWriter()
         writer.append(policy.hash)
         for entry in lineage {
-            writer.u64(entry.life.value)
+            writer.u64(entry.generation.value)
             writer.varint(entry.through)
         }
-        let name = Blake2b.hash(writer.bytes).array.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
+        let hashPrefix = Blake2b.hash(writer.bytes).array.prefix(6).reduce(0) {
+            $0 << 8 | UInt64($1)
+        }
         self.init(
-            scope: scope, author: Author(node: node, life: Life(sealing: name)), first: 1, count: 1,
+            scope: scope,
+            author: Author(node: node, generation: WriterGeneration(summary: hashPrefix)), first: 1,
+            count: 1,
             previous: .zero, root: .zero, policy: policy, inherits: lineage)
     }
 
     /// The last inherited record of each generation in `inherits`.
     package var inheritedEnds: [Dot] {
-        inherits.map { Dot(author: Author(node: author.node, life: $0.life), sequence: $0.through) }
+        inherits.map {
+            Dot(author: Author(node: author.node, generation: $0.generation), sequence: $0.through)
+        }
     }
 
     /// The hash of the signed bytes, which identifies the commit.
@@ -152,8 +163,8 @@ package struct CommitHeader: Hashable, Sendable {
     package func contradicts(_ other: CommitHeader, in mesh: MeshID) -> Bool {
         if self == other { return false }
         if range.overlaps(other.range) { return true }
-        let (one, next) = first < other.first ? (self, other) : (other, self)
-        return one.last + 1 == next.first && next.previous != one.id(in: mesh)
+        let (earlier, later) = first < other.first ? (self, other) : (other, self)
+        return earlier.last + 1 == later.first && later.previous != earlier.id(in: mesh)
     }
 
     /// Checks that the author's key is valid and has made the signature.

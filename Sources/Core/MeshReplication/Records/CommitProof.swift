@@ -52,8 +52,8 @@ package struct CommitProof: Hashable, Sendable {
     package func root(present ids: [Digest]) -> Digest? {
         var ids = ids[...]
         var hashes = absent[...]
-        let hasPresent = presentBefore()
-        guard let root = root(0, present.count, ids: &ids, hashes: &hashes, before: hasPresent)
+        let prefixCounts = presentBefore()
+        guard let root = root(0, present.count, ids: &ids, hashes: &hashes, before: prefixCounts)
         else { return nil }
         return ids.isEmpty && hashes.isEmpty ? root : nil
     }
@@ -76,8 +76,8 @@ package struct CommitProof: Hashable, Sendable {
         var counts = [0]
         counts.reserveCapacity(present.count + 1)
         var sum = 0
-        for here in present {
-            if here { sum += 1 }
+        for isPresent in present {
+            if isPresent { sum += 1 }
             counts.append(sum)
         }
         return counts
@@ -108,12 +108,12 @@ package struct CommitProof: Hashable, Sendable {
         if count == 1 { return dropped[low] }
         let left = Self.leftCount(of: count)
         let first = collect(low, left, before: before, dropped: dropped, hashes: &hashes)
-        let mark = absent.count
+        let insertionIndex = absent.count
         let second = collect(
             low + left, count - left, before: before, dropped: dropped, hashes: &hashes)
         switch (first, second) {
         case (let first?, let second?): return Self.join(first, second)
-        case (let first?, nil): absent.insert(first, at: mark)
+        case (let first?, nil): absent.insert(first, at: insertionIndex)
         case (nil, let second?): absent.append(second)
         case (nil, nil): break
         }
@@ -124,7 +124,7 @@ package struct CommitProof: Hashable, Sendable {
     package func merging(_ other: CommitProof) -> CommitProof? {
         guard present.count == other.present.count else { return nil }
         var known = Subtrees()
-        guard known.note(self), known.note(other) else { return nil }
+        guard known.add(self), known.add(other) else { return nil }
         let union = zip(present, other.present).map { $0 || $1 }
         var result = CommitProof(present: union, absent: [])
         let before = result.presentBefore()
@@ -134,7 +134,7 @@ package struct CommitProof: Hashable, Sendable {
 
     private mutating func fill(_ low: Int, _ count: Int, before: [Int], known: Subtrees) -> Bool {
         if before[low + count] == before[low] {
-            guard let hash = known.hashes[Subtrees.Place(low: low, count: count)] else {
+            guard let hash = known.hashes[Subtrees.Span(low: low, count: count)] else {
                 return false
             }
             absent.append(hash)
@@ -148,30 +148,30 @@ package struct CommitProof: Hashable, Sendable {
 
     /// The hashes of absent subtrees, by the leaves that they span.
     private struct Subtrees {
-        struct Place: Hashable {
+        struct Span: Hashable {
             let low: Int
             let count: Int
         }
-        var hashes: [Place: Digest] = [:]
+        var hashes: [Span: Digest] = [:]
 
-        mutating func note(_ proof: CommitProof) -> Bool {
+        mutating func add(_ proof: CommitProof) -> Bool {
             var rest = proof.absent[...]
             let before = proof.presentBefore()
-            return note(0, proof.present.count, before: before, rest: &rest) && rest.isEmpty
+            return add(0, proof.present.count, before: before, rest: &rest) && rest.isEmpty
         }
 
-        private mutating func note(
+        private mutating func add(
             _ low: Int, _ count: Int, before: [Int], rest: inout ArraySlice<Digest>
         ) -> Bool {
             if before[low + count] == before[low] {
                 guard let hash = rest.popFirst() else { return false }
-                hashes[Place(low: low, count: count)] = hash
+                hashes[Span(low: low, count: count)] = hash
                 return true
             }
             if count == 1 { return true }
             let left = CommitProof.leftCount(of: count)
-            return note(low, left, before: before, rest: &rest)
-                && note(low + left, count - left, before: before, rest: &rest)
+            return add(low, left, before: before, rest: &rest)
+                && add(low + left, count - left, before: before, rest: &rest)
         }
     }
 
@@ -202,7 +202,7 @@ package struct CommitProof: Hashable, Sendable {
         absent = []
         for _ in 0..<hashCount { absent.append(try reader.bytes32()) }
         var known = Subtrees()
-        guard known.note(self) else { throw .invalid("proof") }
+        guard known.add(self) else { throw .invalid("proof") }
     }
 }
 

@@ -26,15 +26,15 @@ package struct Context: Hashable, Sendable {
     }
 
     /// Whether a version at `dot` is superseded.
-    package func covers(_ dot: Dot, lives: ScopeLives) -> Bool {
-        dots.contains { lives.reaches($0, dot) }
+    package func covers(_ dot: Dot, generations: ScopeGenerations) -> Bool {
+        dots.contains { generations.covers($0, dot) }
     }
 
     /// Limits the context to `entriesMax` entries.
     ///
     /// - Parameter keeping: The versions that the write replaces, which have priority. If even they
     ///   exceed the limit, the last are left for the next write to replace.
-    package func cut(keeping: Set<Dot>) -> Context {
+    package func truncated(keeping: Set<Dot>) -> Context {
         guard dots.count > Self.entriesMax else { return self }
         let needed = dots.filter(keeping.contains).prefix(Self.entriesMax)
         // Nodes with the most generations lose entries first, so none can crowd out the others.

@@ -35,7 +35,7 @@ package struct Extensions: Hashable, Sendable {
         Extensions((fields.filter { $0.tag != field.tag } + [field]).sorted { $0.tag < $1.tag })
     }
 
-    package var critical: UInt8? { fields.first.flatMap { $0.tag < 128 ? $0.tag : nil } }
+    package var firstCriticalTag: UInt8? { fields.first.flatMap { $0.tag < 128 ? $0.tag : nil } }
 
     func encode(to writer: inout WireWriter) {
         writer.u8(UInt8(fields.count))

@@ -61,14 +61,15 @@ package struct Version: Hashable, Sendable {
     ///
     /// Sequence numbers are predictable, so a hostile member can make two versions that cover each
     /// other. Both then stay live, because the result must not depend on the order of arrival.
-    package func supersedes(_ other: Version, lives: ScopeLives) -> Bool {
+    package func supersedes(_ other: Version, generations: ScopeGenerations) -> Bool {
         guard mayReplace(other), dot != other.dot else { return false }
-        if merge == .counter { return counts(other) }
-        return hasSeen(other, lives) && !(other.mayReplace(self) && other.hasSeen(self, lives))
+        if merge == .counter { return supersedesCell(other) }
+        return hasSeen(other, generations)
+            && !(other.mayReplace(self) && other.hasSeen(self, generations))
     }
 
-    private func hasSeen(_ other: Version, _ lives: ScopeLives) -> Bool {
-        lives.isBehind(other.dot, dot) || context.covers(other.dot, lives: lives)
+    private func hasSeen(_ other: Version, _ generations: ScopeGenerations) -> Bool {
+        generations.precedes(other.dot, dot) || context.covers(other.dot, generations: generations)
     }
 
     /// Whether the merge kind allows this version to replace another one that its writer has seen.
@@ -83,10 +84,10 @@ package struct Version: Hashable, Sendable {
         }
     }
 
-    private func counts(_ other: Version) -> Bool {
-        guard let mine = cell, let theirs = other.cell, mine.counts(theirs) else { return false }
+    private func supersedesCell(_ other: Version) -> Bool {
+        guard let mine = cell, let theirs = other.cell, mine.includes(theirs) else { return false }
         // The dot breaks ties, so that one of two equal cells survives and no cycle can form.
-        return !mine.isAsFar(as: theirs) || dot > other.dot
+        return !mine.hasSameCounts(as: theirs) || dot > other.dot
     }
 }
 
@@ -99,20 +100,21 @@ package struct Version: Hashable, Sendable {
 package enum Merge {
     package enum Integration: Hashable, Sendable {
         /// The new version is live and supersedes these.
-        case lives(superseding: [Dot])
+        case live(superseding: [Dot])
         /// A live version already supersedes the new one.
         case superseded(by: Dot)
     }
 
     /// Merges a new version into the live versions of its key.
     package static func integrate(
-        _ version: Version, into live: [Version], lives: ScopeLives
+        _ version: Version, into live: [Version], generations: ScopeGenerations
     ) -> Integration {
-        if let winner = live.first(where: { $0.supersedes(version, lives: lives) }) {
+        if let winner = live.first(where: { $0.supersedes(version, generations: generations) }) {
             return .superseded(by: winner.dot)
         }
-        return .lives(
-            superseding: live.filter { version.supersedes($0, lives: lives) }.map(\.dot))
+        return .live(
+            superseding: live.filter { version.supersedes($0, generations: generations) }.map(\.dot)
+        )
     }
 
     /// Computes the causal context of a new write, truncated to `Context.entriesMax`.
@@ -121,7 +123,7 @@ package enum Merge {
     ///   - write: The new version. Its present context is ignored.
     ///   - live: The key's live versions, including those that the write may not replace.
     package static func context(
-        of write: Version, after live: [Version], lives: ScopeLives
+        of write: Version, after live: [Version], generations: ScopeGenerations
     ) -> Context {
         let dot = write.dot
         // Counter cells are ordered by their content.
@@ -131,7 +133,7 @@ package enum Merge {
         // A hostile peer's context may contain a future dot of this author. Copying it would make
         // the record invalid and block this author's log.
         let past = seen.filter { $0.author != dot.author || $0.sequence < dot.sequence }
-        let context = Context(past.filter { !lives.isBehind($0, dot) })
-        return context.cut(keeping: Set(replaced.map(\.dot)))
+        let context = Context(past.filter { !generations.precedes($0, dot) })
+        return context.truncated(keeping: Set(replaced.map(\.dot)))
     }
 }

@@ -18,7 +18,7 @@ package struct PolicyDocument: Hashable, Sendable {
     package let policy: NamespacePolicy
     /// The default durability of writes. It is applied by the writing server and has no effect on
     /// the validity of records.
-    package let acknowledged: AckLevel
+    package let ackLevel: AckLevel
     /// What may be purged. Like the acknowledgement level, it is not part of the policy's id.
     package let retention: Retention
     /// The signed bytes.
@@ -27,18 +27,18 @@ package struct PolicyDocument: Hashable, Sendable {
     /// The body with its signature.
     package let encoded: [UInt8]
 
-    private static let acknowledgedTag: UInt8 = 128
+    private static let ackLevelTag: UInt8 = 128
 
     /// Creates and signs a document. The caller must have validated the namespace's name.
     package init(
-        of namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel = .local,
+        of namespace: String, _ policy: NamespacePolicy, ackLevel: AckLevel = .local,
         retention: Retention = .forever, created: UInt64, key: SigningKey, mesh: MeshID
     ) {
         precondition(Name.isValidNamespace(namespace), "the caller checks the name")
         self.namespace = namespace
         self.created = created
         self.policy = policy
-        self.acknowledged = acknowledged
+        self.ackLevel = ackLevel
         self.retention = retention
         var writer = WireWriter()
         writer.u8(1)
@@ -46,8 +46,8 @@ package struct PolicyDocument: Hashable, Sendable {
         writer.u64(created)
         writer.medium(policy.encoded)
         let field = Extensions.Field(
-            tag: Self.acknowledgedTag, bytes: Array(acknowledged.name.utf8))
-        Extensions((acknowledged == .local ? [] : [field]) + retention.fields).encode(to: &writer)
+            tag: Self.ackLevelTag, bytes: Array(ackLevel.name.utf8))
+        Extensions((ackLevel == .local ? [] : [field]) + retention.fields).encode(to: &writer)
         let document = SignedDocument(writer.bytes, .definition, key: key, mesh: mesh)
         (body, self.key, encoded) = (document.body, document.key, document.encoded)
     }
@@ -85,10 +85,10 @@ package struct PolicyDocument: Hashable, Sendable {
         policy = try NamespacePolicy(
             decoding: try fields.medium("policy", limit: Self.byteCountMax))
         let extensions = try Extensions(from: &fields)
-        guard extensions.critical == nil else { throw .invalid("extension") }
-        let level = extensions.fields.first { $0.tag == Self.acknowledgedTag }
+        guard extensions.firstCriticalTag == nil else { throw .invalid("extension") }
+        let level = extensions.fields.first { $0.tag == Self.ackLevelTag }
         // An unknown level, from a later release, falls back to `local`.
-        acknowledged =
+        ackLevel =
             level.flatMap { AckLevel(name: String(decoding: $0.bytes, as: UTF8.self)) } ?? .local
         retention = Retention(extensions)
         try fields.finish()
@@ -102,8 +102,8 @@ package struct PolicyDocument: Hashable, Sendable {
     }
 
     /// Whether the root document still accepts the signing key for this document.
-    package func stands(under root: RootDocument) -> Bool {
-        root.standing(of: key, as: .enrol, of: body, for: .definition) == .good
+    package func isValid(under root: RootDocument) -> Bool {
+        root.status(of: key, as: .enrol, of: body, for: .definition) == .trusted
     }
 
     /// Decodes a namespace's documents and sorts them, with the one for new writes first.
@@ -113,10 +113,10 @@ package struct PolicyDocument: Hashable, Sendable {
         _ bodies: some Sequence<[UInt8]>, root: RootDocument
     ) -> [PolicyDocument] {
         let known = bodies.compactMap { try? PolicyDocument(verified: $0) }
-        return known.map { (document: $0, isGood: $0.stands(under: root)) }
-            .sorted { one, other in
-                if one.isGood != other.isGood { return one.isGood }
-                return one.document.precedes(other.document)
+        return known.map { (document: $0, isGood: $0.isValid(under: root)) }
+            .sorted { lhs, rhs in
+                if lhs.isGood != rhs.isGood { return lhs.isGood }
+                return lhs.document.precedes(rhs.document)
             }.map(\.document)
     }
 }

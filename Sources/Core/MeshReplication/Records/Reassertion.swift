@@ -10,7 +10,7 @@ package struct Reassertion: Hashable, Sendable {
     /// The maximum length of `overruled`.
     package static let overruledMax = 16
     /// The longest chain of reassertions that overrule each other.
-    package static let generationMax: UInt8 = 16
+    package static let depthMax: UInt8 = 16
 
     /// A write, identified independently of its reassertions.
     package struct Write: Hashable, Sendable {
@@ -28,14 +28,14 @@ package struct Reassertion: Hashable, Sendable {
     /// The write that the record repeats.
     package let original: Write
     /// One more than the greatest depth that it overrules. Ordinary records have depth 0.
-    package let generation: UInt8
+    package let depth: UInt8
     /// The writes that its author found to be stale.
     package let overruled: [Write]
 
     /// The caller must keep to `overruledMax`.
-    package init(of original: Write, generation: UInt8, overruling overruled: [Write]) {
+    package init(of original: Write, depth: UInt8, overruling overruled: [Write]) {
         self.original = original
-        self.generation = generation
+        self.depth = depth
         self.overruled = overruled
     }
 
@@ -45,7 +45,7 @@ package struct Reassertion: Hashable, Sendable {
         do throws(WireError) {
             var reader = WireReader(bytes)
             original = try Self.write(&reader)
-            generation = try reader.u8()
+            depth = try reader.u8()
             var list: [Write] = []
             for _ in 0..<(try reader.count("overruled writes", limit: Self.overruledMax)) {
                 list.append(try Self.write(&reader))
@@ -63,7 +63,7 @@ package struct Reassertion: Hashable, Sendable {
             writer.u64(write.origin.value)
         }
         append(original)
-        writer.u8(generation)
+        writer.u8(depth)
         writer.count(overruled.count)
         overruled.forEach(append)
         return Extensions.Field(tag: Self.tag, bytes: writer.bytes)

@@ -104,13 +104,13 @@ package struct Record: Hashable, Sendable {
 /// so that they can be verified without the table.
 struct AuthorTable {
     private(set) var authors: [Author] = []
-    private var places: [Author: Int] = [:]
+    private var indices: [Author: Int] = [:]
     /// How many of the authors the decoded records have referred to so far.
     private var used = 0
 
     mutating func index(of author: Author) -> Int {
-        if let place = places[author] { return place }
-        places[author] = authors.count
+        if let existing = indices[author] { return existing }
+        indices[author] = authors.count
         authors.append(author)
         return authors.count - 1
     }
@@ -125,17 +125,17 @@ struct AuthorTable {
     init(from reader: inout WireReader) throws(WireError) {
         for _ in 0..<(try reader.count("authors", limit: SyncSpecification.authorsMax)) {
             let author = try reader.author()
-            guard places[author] == nil else { throw .invalid("an author twice") }
+            guard indices[author] == nil else { throw .invalid("an author twice") }
             _ = index(of: author)
         }
     }
 
     /// Looks up an author, and checks that authors are first used in table order.
-    mutating func author(at place: UInt64) throws(WireError) -> Author {
-        guard place <= UInt64(used), place < UInt64(authors.count) else {
+    mutating func author(at position: UInt64) throws(WireError) -> Author {
+        guard position <= UInt64(used), position < UInt64(authors.count) else {
             throw .invalid("author of a context")
         }
-        let index = Int(place)
+        let index = Int(position)
         if index == used { used += 1 }
         return authors[index]
     }
@@ -151,11 +151,11 @@ extension Record {
     static func compacted(_ bytes: [UInt8], _ table: inout AuthorTable) throws(WireError) -> [UInt8]
     {
         var reader = WireReader(bytes)
-        let front = try skipToContext(&reader)
+        let contextOffset = try skipToContext(&reader)
         let count = try reader.count("context", limit: Context.entriesMax)
         if count == 0 { return bytes }
         var writer = WireWriter(reserving: bytes.count)
-        writer.append(bytes[..<front])
+        writer.append(bytes[..<contextOffset])
         writer.count(count)
         for _ in 0..<count {
             writer.count(table.index(of: try reader.author()))
@@ -169,11 +169,11 @@ extension Record {
     static func expanded(_ bytes: [UInt8], _ table: inout AuthorTable) throws(WireError) -> [UInt8]
     {
         var reader = WireReader(bytes)
-        let front = try skipToContext(&reader)
+        let contextOffset = try skipToContext(&reader)
         let count = try reader.count("context", limit: Context.entriesMax)
         if count == 0 { return bytes }
         var writer = WireWriter(reserving: bytes.count + 40 * count)
-        writer.append(bytes[..<front])
+        writer.append(bytes[..<contextOffset])
         writer.count(count)
         for _ in 0..<count {
             writer.author(try table.author(at: try reader.varint()))

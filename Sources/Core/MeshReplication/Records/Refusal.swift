@@ -54,5 +54,5 @@ package enum Dependency: Hashable, Sendable {
     /// The revocation that refers to the list of valid commits in this commit.
     case revocation
     /// A record of another log, which a causal context or a new generation's lineage refers to.
-    case place(LogName, sequence: UInt64)
+    case record(LogName, sequence: UInt64)
 }

@@ -15,20 +15,22 @@ package struct RequestFence: Hashable, Sendable {
     private static let scopesMax: Int = 16
 
     /// See `RequestInfo.id`.
-    package let name: [UInt8]
+    package let requestID: [UInt8]
     package let fingerprint: RequestFingerprint
     package let reason: Reason
     /// The scopes to which the request writes.
     package let scopes: [Scope]
 
-    package init(name: [UInt8], fingerprint: RequestFingerprint, reason: Reason, scopes: [Scope]) {
-        (self.name, self.fingerprint) = (name, fingerprint)
+    package init(
+        requestID: [UInt8], fingerprint: RequestFingerprint, reason: Reason, scopes: [Scope]
+    ) {
+        (self.requestID, self.fingerprint) = (requestID, fingerprint)
         (self.reason, self.scopes) = (reason, scopes)
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.append(name)
+        writer.append(requestID)
         writer.u64(fingerprint.bits)
         writer.u8(reason.rawValue)
         writer.count(scopes.count)
@@ -38,7 +40,7 @@ package struct RequestFence: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
-        name = try reader.take(RequestName.byteCount)
+        requestID = try reader.take(RequestInfo.byteCount)
         fingerprint = RequestFingerprint(bits: try reader.u64())
         guard let reason = Reason(rawValue: try reader.u8()) else { throw .invalid("reason") }
         var scopes: [Scope] = []

@@ -8,7 +8,7 @@ internal import MeshCrypto
 /// With it, another server can return the original response to a retry, and a write that two
 /// servers applied is shown once. It affects neither validity nor merging, so a server may ignore
 /// it. The article `RecordFormat` has the layout.
-package struct RequestName: Hashable, Sendable {
+package struct RequestInfo: Hashable, Sendable {
     package static let tag: UInt8 = 129
     package static let byteCount = 16
     /// The size of the extension, including its tag and length.
@@ -16,22 +16,22 @@ package struct RequestName: Hashable, Sendable {
     package static let writesMax = 1024
 
     /// The hash of the idempotency key, which is qualified by the client so that it is unique.
-    package let name: [UInt8]
+    package let id: [UInt8]
     /// The position of this write among the request's `count` writes.
     package let index: Int
     package let count: Int
     /// Whether the write created the record's key, as far as the writing server knew.
     package let isNew: Bool
 
-    package init(name: [UInt8], index: Int, count: Int, isNew: Bool) {
-        self.name = name
+    package init(id: [UInt8], index: Int, count: Int, isNew: Bool) {
+        self.id = id
         self.index = index
         self.count = count
         self.isNew = isNew
     }
 
     /// Hashes a qualified idempotency key.
-    package static func name(of text: String) -> [UInt8] {
+    package static func id(of text: String) -> [UInt8] {
         Array(Blake2b.hash(Array(text.utf8)).array.prefix(byteCount))
     }
 
@@ -42,7 +42,7 @@ package struct RequestName: Hashable, Sendable {
         }
         do throws(WireError) {
             var reader = WireReader(field.bytes)
-            name = try reader.take(Self.byteCount)
+            id = try reader.take(Self.byteCount)
             index = Int(try reader.u16())
             count = Int(try reader.u16())
             let flags = try reader.u8()
@@ -56,7 +56,7 @@ package struct RequestName: Hashable, Sendable {
 
     package var field: Extensions.Field {
         var writer = WireWriter(reserving: 21)
-        writer.append(name)
+        writer.append(id)
         writer.u16(UInt16(index))
         writer.u16(UInt16(count))
         writer.u8(isNew ? 1 : 0)
@@ -74,8 +74,8 @@ extension Record {
 
 /// Identifies a write that has an idempotency key, whichever server applied it. Two records of one
 /// key with equal values of this type are duplicates.
-package struct OneWrite: Hashable, Sendable {
-    private let name: [UInt8]
+package struct IdempotentWrite: Hashable, Sendable {
+    private let requestID: [UInt8]
     private let index: Int
     private let merge: MergeKind
     private let kind: Record.Kind
@@ -85,16 +85,16 @@ package struct OneWrite: Hashable, Sendable {
 
     /// Returns nil if the record has no `RequestInfo`.
     package init?(_ record: Record, _ merge: MergeKind) {
-        guard !record.extensions.fields.isEmpty, let carried = RequestName(record.extensions)
+        guard !record.extensions.fields.isEmpty, let request = RequestInfo(record.extensions)
         else { return nil }
-        (name, index) = (carried.name, carried.index)
+        (requestID, index) = (request.id, request.index)
         (kind, part, self.merge) = (record.kind, record.part, merge)
         (contentType, body) = (record.contentType, record.body)
     }
 
     /// Writes everything that distinguishes it from other writes, for hashing.
     package func encode(to writer: inout WireWriter) {
-        writer.append(name)
+        writer.append(requestID)
         writer.count(index)
         writer.u8(kind.rawValue)
         writer.short(part)

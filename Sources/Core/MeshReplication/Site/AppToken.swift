@@ -46,8 +46,8 @@ package struct AppGrant: Hashable, Sendable {
     /// The form that `init(_:)` parses.
     package var text: String {
         let right = [Right.read: "r", .add: "a", .write: "w"][right] ?? "r"
-        let words = "\(namespace):\(right)"
-        return prefix.isEmpty ? words : words + ":" + String(decoding: prefix, as: UTF8.self)
+        let base = "\(namespace):\(right)"
+        return prefix.isEmpty ? base : base + ":" + String(decoding: prefix, as: UTF8.self)
     }
 
     func encode(to writer: inout WireWriter) {
@@ -99,7 +99,7 @@ package struct AppToken: Hashable, Sendable {
     package var revocationKey: String { "revoked/" + id }
 
     /// Whether the token has not expired at a time.
-    package func stands(at milliseconds: UInt64) -> Bool { expires == 0 || milliseconds < expires }
+    package func isValid(at milliseconds: UInt64) -> Bool { expires == 0 || milliseconds < expires }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()

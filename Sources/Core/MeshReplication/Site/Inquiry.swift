@@ -41,11 +41,11 @@ package struct Inquiry: Hashable, Sendable {
     }
 
     /// The key prefix of all requests to a server.
-    package static func prefix(to asked: NodeID) -> [UInt8] { Array("ask/\(asked)/".utf8) }
+    package static func prefix(to target: NodeID) -> [UInt8] { Array("ask/\(target)/".utf8) }
 
     /// Each pair of servers has one key, and so one request at a time.
-    package static func key(to asked: NodeID, by asker: NodeID) throws(KeyError) -> RecordKey {
-        try RecordKey(validating: prefix(to: asked) + Array("\(asker)".utf8))
+    package static func key(to target: NodeID, by requester: NodeID) throws(KeyError) -> RecordKey {
+        try RecordKey(validating: prefix(to: target) + Array("\(requester)".utf8))
     }
 
     package var encoded: [UInt8] {
@@ -70,7 +70,7 @@ package struct Inquiry: Hashable, Sendable {
         try reader.finish()
     }
 
-    package struct Answer: Hashable, Sendable {
+    package struct Response: Hashable, Sendable {
         /// The `number` of the request.
         package let number: UInt64
         /// The HTTP status that the target's own API would have returned with the JSON `body`.
@@ -82,8 +82,8 @@ package struct Inquiry: Hashable, Sendable {
         }
 
         package static func key(
-            of asked: NodeID, to asker: NodeID
-        ) throws(KeyError) -> RecordKey { try RecordKey("answer/\(asked)/\(asker)") }
+            of target: NodeID, to requester: NodeID
+        ) throws(KeyError) -> RecordKey { try RecordKey("answer/\(target)/\(requester)") }
 
         package var encoded: [UInt8] {
             var writer = WireWriter()

@@ -38,16 +38,16 @@ package struct CommitsMessage: Hashable, Sendable {
     /// Lag is a difference of frontiers, so the superseded records that a run omits count too.
     package var userRecordCount: UInt64 {
         // Bounded: the lesser is subtracted.
-        scope.isOfMesh ? 0 : max(recordCount, through - min(after, through))
+        scope.isBuiltIn ? 0 : max(recordCount, through - min(after, through))
     }
 
     /// The offsets of the present records, for a message with a single commit.
     package var presentOffsets: Set<Int> { Set(commits.first?.proof.presentOffsets ?? []) }
 
     /// Merges two messages that each hold a subset of the same single commit; otherwise nil.
-    package func uniting(_ other: CommitsMessage) -> CommitsMessage? {
+    package func merging(_ other: CommitsMessage) -> CommitsMessage? {
         guard commits.count == 1, other.commits.count == 1,
-            let commit = commits[0].uniting(other.commits[0])
+            let commit = commits[0].merging(other.commits[0])
         else { return nil }
         return CommitsMessage(
             scope: scope, author: author, after: after, through: through, commits: [commit])
@@ -82,10 +82,10 @@ package struct CommitsMessage: Hashable, Sendable {
         after = try reader.sequence(orZero: true)
         through = try reader.sequence(orZero: true)
         var table = try AuthorTable(from: &reader)
-        var room = SyncSpecification.expandedBytesMax
+        var bytesLeft = SyncSpecification.expandedBytesMax
         var commits: [Commit] = []
         for _ in 0..<(try reader.count("commits", limit: SyncSpecification.commitsMax)) {
-            let commit = try Commit(from: &reader, &table, room: &room)
+            let commit = try Commit(from: &reader, &table, bytesLeft: &bytesLeft)
             guard commit.header.scope == scope, commit.header.author == author else {
                 throw .invalid("scope or author of a commit")
             }

@@ -9,8 +9,8 @@ package struct IngestOutcome: Sendable {
     package var refusal: Refusal?
     /// Nil if the author's certificate is unknown.
     package var authorSite: String?
-    package var waits: Dependency?
-    package var before: UInt64 = 0
+    package var waitsFor: Dependency?
+    package var previousFrontier: UInt64 = 0
     /// The sequence number up to which the log is now known.
     package var frontier: UInt64 = 0
     /// The hash of the log's last commit. It is nil if the log is forked or corrupt, in which case

@@ -12,7 +12,7 @@ package struct ScopeAgreement: Sendable {
         /// The responder's roots. A scope that is not listed is empty there.
         case roots([SyncPart.ScopeEntry])
         /// The initiator's reply to those roots, which mentions every scope that differs.
-        case objections(SyncTurn, numbered: [Scope])
+        case differences(SyncTurn, numbered: [Scope])
     }
 
     private let finding: Finding
@@ -26,13 +26,13 @@ package struct ScopeAgreement: Sendable {
     ///   - numbered: The scopes in the order in which the turn refers to them.
     ///   - covers: Whether the session is about a scope.
     init?(
-        _ turn: SyncTurn, in session: SyncSession, isInStep: Bool, numbered: [Scope],
+        _ turn: SyncTurn, in session: SyncSession, isInSync: Bool, numbered: [Scope],
         covers: @escaping @Sendable (Scope) -> Bool
     ) {
-        if isInStep {
+        if isInSync {
             finding = .allEqual
         } else if session.role == .responder, session.turns == 2 {
-            finding = .objections(turn, numbered: numbered)
+            finding = .differences(turn, numbered: numbered)
         } else if session.role == .initiator, case .scopes(let entries)? = turn.parts.first {
             finding = .roots(entries)
         } else {
@@ -53,9 +53,10 @@ package struct ScopeAgreement: Sendable {
         switch finding {
         case .allEqual: return true
         case .roots(let entries):
-            let theirs = entries.first { $0.scope == scope }?.root ?? salt.short(AuthorTrie().root)
-            return try salt.short(index.trie(of: scope).root) == theirs
-        case .objections(let turn, let numbered):
+            let theirs =
+                entries.first { $0.scope == scope }?.root ?? salt.shortHash(AuthorTrie().root)
+            return try salt.shortHash(index.trie(of: scope).root) == theirs
+        case .differences(let turn, let numbered):
             let number = numbered.firstIndex(of: scope)
             let isMentioned = turn.parts.contains { part in
                 if case .scopes(let added) = part { return added.contains { $0.scope == scope } }

@@ -6,7 +6,7 @@ internal import MeshCrypto
 /// The last phase of anti-entropy, for a log that has the same length but a different hash at the
 /// peer. The sides take turns to descend its Merkle tree, until they find the records that differ.
 extension SyncSession {
-    mutating func open(
+    mutating func beginDescent(
         _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
         outcome: inout Outcome
     ) throws {
@@ -78,22 +78,22 @@ extension SyncSession {
         guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
         else { return }
         let last = DigestTree.last(at: 0, of: state.frontier)
-        var send: [SyncPart.LeafEntry] = []
-        var want: [SyncPart.LeafEntry] = []
+        var toSend: [SyncPart.LeafEntry] = []
+        var toRequest: [SyncPart.LeafEntry] = []
         for entry in theirs where entry.leaf <= last {
             let mine = try records.liveBits(of: state.author, in: scope, leaf: entry.leaf).bits
             let their = entry.bits.bits
             // Equal bitmaps with different hashes mean a fork, so both sides send the whole leaf.
             let excess = mine == their ? mine : mine & ~their
-            let lack = mine == their ? their : their & ~mine
+            let missing = mine == their ? their : their & ~mine
             if excess != 0 {
-                send.append(SyncPart.LeafEntry(leaf: entry.leaf, bits: LeafBits(excess)))
+                toSend.append(SyncPart.LeafEntry(leaf: entry.leaf, bits: LeafBits(excess)))
             }
-            if lack != 0 {
-                want.append(SyncPart.LeafEntry(leaf: entry.leaf, bits: LeafBits(lack)))
+            if missing != 0 {
+                toRequest.append(SyncPart.LeafEntry(leaf: entry.leaf, bits: LeafBits(missing)))
             }
         }
-        if !send.isEmpty { outcome.streams.append(.dots(scope, state.author, send)) }
-        if !want.isEmpty { add(.wants(scope: number, author: tag, want), &outcome) }
+        if !toSend.isEmpty { outcome.streams.append(.dots(scope, state.author, toSend)) }
+        if !toRequest.isEmpty { add(.requests(scope: number, author: tag, toRequest), &outcome) }
     }
 }

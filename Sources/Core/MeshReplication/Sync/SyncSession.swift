@@ -25,7 +25,7 @@ package struct SyncSession: Sendable {
         /// The records to send to the peer.
         package var streams: [StreamRequest] = []
         /// Whether all shared scopes in this round's window are equal.
-        package var isInStep = false
+        package var isInSync = false
         /// How many rounds it takes to cover all scopes. See `SyncWindow`.
         package var windows = 1
         /// How many user records the peer is behind, judging by frontiers.
@@ -33,7 +33,7 @@ package struct SyncSession: Sendable {
         /// How many records this server is behind, judging by frontiers.
         package var weLack: UInt64 = 0
         /// The number of logs that differ but are paused on the side that is behind.
-        package var held = 0
+        package var pausedCount = 0
         /// What the turn shows about single scopes.
         package var scopes: ScopeAgreement?
         /// The store adds this if the session has `comparesCounters`.
@@ -67,16 +67,16 @@ package struct SyncSession: Sendable {
     let salt: Salt
     package let mayShare: @Sendable (Scope) -> Bool
     private let wasShared: @Sendable (Scope) -> Bool
-    private let held: [Scope: Set<Author>]
+    private let paused: [Scope: Set<Author>]
     private let round: Int
     private var window = SyncWindow.all
     /// A cache that lasts for one turn.
     private var tries: [Scope: AuthorTrie] = [:]
     private var shared: [Scope] = []
-    private var summarised: [UInt8] = []
+    private var summaryInput: [UInt8] = []
     var replyBytes = 0
     /// The logs that this session has mentioned.
-    private var spoken: [UInt64: LogName] = [:]
+    private var logsByTag: [UInt64: LogName] = [:]
 
     /// - Parameters:
     ///   - round: The number of the round on this link, which selects the `SyncWindow`.
@@ -85,43 +85,43 @@ package struct SyncSession: Sendable {
     ///   - mayShare: Whether both sides may read a scope. No other scope is compared.
     package init(
         role: Role, salt: Salt, round: Int = 0,
-        held: Set<LogName> = [], wasShared: @escaping @Sendable (Scope) -> Bool = { _ in false },
+        paused: Set<LogName> = [], wasShared: @escaping @Sendable (Scope) -> Bool = { _ in false },
         mayShare: @escaping @Sendable (Scope) -> Bool
     ) {
         self.role = role
         self.round = round
         self.salt = salt
-        self.held = Dictionary(grouping: held, by: \.scope).mapValues { Set($0.map(\.author)) }
+        self.paused = Dictionary(grouping: paused, by: \.scope).mapValues { Set($0.map(\.author)) }
         (self.mayShare, self.wasShared) = (mayShare, wasShared)
     }
 
     /// The initiator's first turn.
     package mutating func begin(_ index: some RecordIndex) throws -> SyncTurn {
         window = SyncWindow(round: round, scopes: try scopes(index).count(where: mayShare))
-        summarised = listed(try roots(index))
-        return SyncTurn([.summary(salt.tag(summarised), window)])
+        summaryInput = encodeRoots(try roots(index))
+        return SyncTurn([.summary(salt.tag(summaryInput), window)])
     }
 
     /// Processes one turn of the peer.
     ///
     /// - Throws: `SyncViolation` if the turn breaks the protocol, or any error of the index.
-    package mutating func answer(
+    package mutating func receive(
         _ turn: SyncTurn, _ index: some RecordIndex
     ) throws -> Outcome {
         turns += 1
-        guard turns <= SyncTuning.turnsMax else { throw SyncRefusal.endless }
+        guard turns <= SyncTuning.turnsMax else { throw SyncViolation.endless }
         var outcome = Outcome()
         replyBytes = 0
         tries = [:]
         for part in turn.parts {
             // The next round finds the remaining differences.
             guard outcome.streams.count < SyncTuning.streamsMax else { break }
-            try answer(part, index, outcome: &outcome)
+            try receive(part, index, outcome: &outcome)
         }
         outcome.windows = window.count
         outcome.scopes = ScopeAgreement(
-            turn, in: self, isInStep: outcome.isInStep, numbered: shared,
-            covers: { [mayShare, window] in mayShare($0) && window.holds($0) })
+            turn, in: self, isInSync: outcome.isInSync, numbered: shared,
+            covers: { [mayShare, window] in mayShare($0) && window.contains($0) })
         return outcome
     }
 
@@ -131,7 +131,7 @@ package struct SyncSession: Sendable {
 
     private func roots(_ index: some RecordIndex) throws -> [(scope: Scope, root: Digest)] {
         var roots: [(scope: Scope, root: Digest)] = []
-        for scope in try scopes(index) where mayShare(scope) && window.holds(scope) {
+        for scope in try scopes(index) where mayShare(scope) && window.contains(scope) {
             roots.append((scope, try index.trie(of: scope).root))
         }
         return Array(roots.prefix(SyncSpecification.scopesMax))
@@ -142,9 +142,9 @@ package struct SyncSession: Sendable {
     private func unwantedScopes(
         beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
-        let left = try scopes(index).filter { wasShared($0) && !mayShare($0) }
-        let others = Set(held.keys.filter(mayShare) + left).subtracting(roots.map(\.scope))
-            .filter(window.holds)
+        let unshared = try scopes(index).filter { wasShared($0) && !mayShare($0) }
+        let others = Set(paused.keys.filter(mayShare) + unshared).subtracting(roots.map(\.scope))
+            .filter(window.contains)
         return others.sorted().prefix(SyncSpecification.scopesMax - roots.count).map {
             ($0, AuthorTrie().root)
         }
@@ -157,7 +157,7 @@ package struct SyncSession: Sendable {
     ) throws -> AuthorTrie {
         if let known = tries[scope] { return known }
         var trie = try index.trie(of: scope)
-        for author in held[scope] ?? [] where trie.state(of: author) == nil {
+        for author in paused[scope] ?? [] where trie.state(of: author) == nil {
             trie.set(LogState(author: author, frontier: 0, root: .zero))
         }
         tries[scope] = trie
@@ -165,7 +165,7 @@ package struct SyncSession: Sendable {
     }
 
     /// The input of the summary hash.
-    private func listed(_ roots: [(scope: Scope, root: Digest)]) -> [UInt8] {
+    private func encodeRoots(_ roots: [(scope: Scope, root: Digest)]) -> [UInt8] {
         var writer = WireWriter()
         writer.u8(0)
         for (scope, root) in roots {
@@ -178,53 +178,53 @@ package struct SyncSession: Sendable {
     /// Hashes the roots with another domain byte, so that echoing the summary proves nothing.
     private func proof(_ list: [UInt8]) -> [UInt8] { salt.tag([1] + list.dropFirst()) }
 
-    private mutating func answer(
+    private mutating func receive(
         _ part: SyncPart, _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
         // The two ends learn of a change of groups at different times.
         if let number = part.scopeNumber, !mayShare(try scope(number)) { return }
         switch part {
         case .summary(let hash, let window):
-            guard role == .responder else { throw SyncRefusal.unexpected }
+            guard role == .responder else { throw SyncViolation.unexpected }
             self.window = window
             let roots = try roots(index)
-            let list = listed(roots)
+            let list = encodeRoots(roots)
             let isEqual = salt.tag(list) == hash
-            outcome.isInStep = isEqual
+            outcome.isInSync = isEqual
             // The wire format requires scopes in ascending order.
             let all = try (roots + unwantedScopes(beside: roots, index)).sorted { $0.0 < $1.0 }
             shared = all.map(\.scope)
-            add(isEqual ? .inStep(proof(list)) : .scopes(entries(all)), &outcome)
-        case .inStep(let answer):
-            guard role == .initiator else { throw SyncRefusal.unexpected }
-            guard answer == proof(summarised) else { throw SyncRefusal.unproven }
-            outcome.isInStep = true
+            add(isEqual ? .inSync(proof(list)) : .scopes(entries(all)), &outcome)
+        case .inSync(let peerProof):
+            guard role == .initiator else { throw SyncViolation.unexpected }
+            guard peerProof == proof(summaryInput) else { throw SyncViolation.unproven }
+            outcome.isInSync = true
         case .scopes(let entries): try compare(scopes: entries, index, &outcome)
-        case .authors(let scope, let path, let isAnswer, let entries):
+        case .authors(let scope, let path, let isResponse, let entries):
             try compare(
-                authors: entries, path, isAnswer, at: scope, index: index, outcome: &outcome)
+                authors: entries, path, isResponse, at: scope, index: index, outcome: &outcome)
         case .branches(let scope, let path, let hashes):
             try compare(branches: hashes, path, at: scope, index, outcome: &outcome)
         case .subtrees(let scope, let author, let level, let entries):
             try compare(subtrees: entries, level, of: author, at: scope, index, outcome: &outcome)
         case .leaves(let scope, let author, let entries):
             try compare(leaves: entries, of: author, at: scope, index, &outcome)
-        case .wants(let number, let author, let entries):
+        case .requests(let number, let author, let entries):
             let scope = try scope(number)
             if let state = try state(of: author, in: scope, index) {
                 let last = DigestTree.last(at: 0, of: state.frontier)
-                let here = entries.filter { $0.leaf <= last }
-                if !here.isEmpty { outcome.streams.append(.dots(scope, state.author, here)) }
+                let inRange = entries.filter { $0.leaf <= last }
+                if !inRange.isEmpty { outcome.streams.append(.dots(scope, state.author, inRange)) }
             }
         }
     }
 
     private func entries(_ roots: [(scope: Scope, root: Digest)]) -> [SyncPart.ScopeEntry] {
-        roots.map { SyncPart.ScopeEntry(scope: $0.scope, root: salt.short($0.root)) }
+        roots.map { SyncPart.ScopeEntry(scope: $0.scope, root: salt.shortHash($0.root)) }
     }
 
     func scope(_ number: Int) throws -> Scope {
-        guard number < shared.count else { throw SyncRefusal.unknownScope }
+        guard number < shared.count else { throw SyncViolation.unknownScope }
         return shared[number]
     }
 
@@ -233,14 +233,14 @@ package struct SyncSession: Sendable {
         var writer = WireWriter(reserving: 64 + Author.byteCount)
         writer.scope(scope)
         writer.author(author)
-        let tag = salt.short(Blake2b.hash(writer.bytes))
-        spoken[tag] = LogName(scope: scope, author: author)
+        let tag = salt.shortHash(Blake2b.hash(writer.bytes))
+        logsByTag[tag] = LogName(scope: scope, author: author)
         return tag
     }
 
     /// Returns nil unless this session has mentioned the log.
     func state(of tag: UInt64, in scope: Scope, _ index: some RecordIndex) throws -> LogState? {
-        guard let log = spoken[tag], log.scope == scope else { return nil }
+        guard let log = logsByTag[tag], log.scope == scope else { return nil }
         return try index.trie(of: scope).state(of: log.author)
     }
 
@@ -266,12 +266,12 @@ extension SyncSession {
     ) throws {
         guard theirs.allSatisfy({ $0.scope.isOfGroup || mayShare($0.scope) || wasShared($0.scope) })
         else {
-            throw SyncRefusal.unknownScope
+            throw SyncViolation.unknownScope
         }
         if role == .responder {
             let known = Set(shared)
             for entry in theirs {
-                guard !known.contains(entry.scope) else { throw SyncRefusal.unexpected }
+                guard !known.contains(entry.scope) else { throw SyncViolation.unexpected }
                 shared.append(entry.scope)
             }
             return
@@ -287,13 +287,13 @@ extension SyncSession {
                 add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
                 continue
             }
-            if salt.short(root) == entry.root { continue }
+            if salt.shortHash(root) == entry.root { continue }
             add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
         }
         for (scope, _) in onlyMine {
             for state in try index.trie(of: scope).states {
                 outcome.streams.append(.tail(scope, state.author, after: 0))
-                if !scope.isOfMesh { outcome.theyLack.add(state.frontier) }
+                if !scope.isBuiltIn { outcome.theyLack.addSaturating(state.frontier) }
             }
         }
     }
@@ -305,23 +305,23 @@ extension SyncSession {
             return .branches(scope: number, path: path, trie.children(path).map(short))
         }
         let entries = trie.states(under: path).map { entry($0, in: shared[number]) }
-        return .authors(scope: number, path: path, isAnswer: false, entries)
+        return .authors(scope: number, path: path, isResponse: false, entries)
     }
 
     private mutating func entry(_ state: LogState, in scope: Scope) -> SyncPart.AuthorEntry {
         SyncPart.AuthorEntry(
             tag: tag(state.author, in: scope), frontier: state.frontier, hash: short(state.hash),
-            isHeld: held[scope]?.contains(state.author) ?? false)
+            isPaused: paused[scope]?.contains(state.author) ?? false)
     }
 
-    func short(_ digest: Digest) -> UInt64 { digest == .zero ? 0 : salt.short(digest) }
+    func short(_ digest: Digest) -> UInt64 { digest == .zero ? 0 : salt.shortHash(digest) }
 
     private mutating func compare(
         branches theirs: [UInt64], _ path: AuthorTrie.Path, at number: Int,
         _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
-        guard path.depth < AuthorTrie.depthMax else { throw SyncRefusal.unexpected }
+        guard path.depth < AuthorTrie.depthMax else { throw SyncViolation.unexpected }
         let trie = try trie(of: scope, index)
         for (nibble, hash) in theirs.enumerated() {
             let child = path.child(nibble)
@@ -329,7 +329,7 @@ extension SyncSession {
             if hash == 0 {
                 for state in trie.states(under: child) where state.frontier > 0 {
                     outcome.streams.append(.tail(scope, state.author, after: 0))
-                    if !scope.isOfMesh { outcome.theyLack.add(state.frontier) }
+                    if !scope.isBuiltIn { outcome.theyLack.addSaturating(state.frontier) }
                 }
             } else {
                 add(describe(trie, child, at: number), &outcome)
@@ -340,59 +340,62 @@ extension SyncSession {
     /// Compares frontiers, and descends into the Merkle trees only once they all agree. A missing
     /// tail supersedes records of other logs, so their trees would differ until it arrives.
     private mutating func compare(
-        authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isAnswer: Bool,
+        authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isResponse: Bool,
         at number: Int, index: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
         let mine = try trie(of: scope, index).states(under: path)
-        var unmet = Dictionary(theirs.map { ($0.tag, $0) }, uniquingKeysWith: { first, _ in first })
+        var unmatched = Dictionary(
+            theirs.map { ($0.tag, $0) }, uniquingKeysWith: { first, _ in first })
         var behind: [SyncPart.AuthorEntry] = []
-        var damaged: [LogState] = []
+        var diverged: [LogState] = []
         for state in mine {
             let own = entry(state, in: scope)
-            let their = unmet.removeValue(forKey: own.tag)
+            let their = unmatched.removeValue(forKey: own.tag)
             // A response lists only the logs that differ.
-            if isAnswer, their == nil { continue }
+            if isResponse, their == nil { continue }
             let frontier = their?.frontier ?? 0
             if frontier < state.frontier {
                 // Bounded: the lesser is subtracted, and the sum saturates.
-                if !scope.isOfMesh { outcome.theyLack.add(state.frontier - frontier) }
-                if their?.isHeld == true {
-                    outcome.held += 1
+                if !scope.isBuiltIn { outcome.theyLack.addSaturating(state.frontier - frontier) }
+                if their?.isPaused == true {
+                    outcome.pausedCount += 1
                 } else {
                     outcome.streams.append(.tail(scope, state.author, after: frontier))
                 }
             } else if frontier > state.frontier {
                 // Bounded: as above.
-                outcome.weLack.add(frontier - state.frontier)
-                if own.isHeld { outcome.held += 1 } else { behind.append(own) }
-            } else if their?.hash != own.hash, state.author.life.isSeal {
+                outcome.weLack.addSaturating(frontier - state.frontier)
+                if own.isPaused { outcome.pausedCount += 1 } else { behind.append(own) }
+            } else if their?.hash != own.hash, state.author.generation.isSummary {
                 // A forked lineage summary can make tails differ, so it is sent without waiting.
                 outcome.streams.append(
                     .commits(scope, state.author, holding: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {
-                damaged.append(state)
+                diverged.append(state)
             }
         }
-        for entry in theirs where unmet[entry.tag] != nil && entry.frontier > 0 {
-            outcome.weLack.add(entry.frontier)
+        for entry in theirs where unmatched[entry.tag] != nil && entry.frontier > 0 {
+            outcome.weLack.addSaturating(entry.frontier)
             behind.append(
-                SyncPart.AuthorEntry(tag: entry.tag, frontier: 0, hash: 0, isHeld: false))
+                SyncPart.AuthorEntry(tag: entry.tag, frontier: 0, hash: 0, isPaused: false))
         }
-        if isAnswer { return }
+        if isResponse { return }
         if !behind.isEmpty {
-            add(.authors(scope: number, path: path, isAnswer: true, behind), &outcome)
+            add(.authors(scope: number, path: path, isResponse: true, behind), &outcome)
         }
         guard behind.isEmpty, !outcome.streams.contains(where: { $0.scope == scope }) else {
             return
         }
-        for state in damaged { try open(state, in: scope, at: number, index, outcome: &outcome) }
+        for state in diverged {
+            try beginDescent(state, in: scope, at: number, index, outcome: &outcome)
+        }
     }
 }
 
 extension UInt64 {
     /// Saturates, because the peer controls the operand.
-    fileprivate mutating func add(_ more: UInt64) {
+    fileprivate mutating func addSaturating(_ more: UInt64) {
         let (sum, overflow) = addingReportingOverflow(more)
         self = overflow ? .max : sum
     }

@@ -13,7 +13,7 @@ package enum SyncSpecification {
     package static let commitsBytesMax = (1 << 20) - 64
     /// A receiver returns flow-control credit once it has processed this many bytes. Every window
     /// is larger, so withheld credit never stalls a sender.
-    package static let creditKeptMax = 16 << 10
+    package static let creditWithheldMax = 16 << 10
     package static let commitsMax = 1024
     /// The maximum number of entries in a message's `AuthorTable`.
     package static let authorsMax = 1 << 15

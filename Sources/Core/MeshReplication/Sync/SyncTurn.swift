@@ -39,12 +39,12 @@ package enum SyncPart: Hashable, Sendable {
     /// The hash over all scopes of a window that both ends hold.
     case summary([UInt8], SyncWindow)
     /// The summary matched. The bytes prove that the sender has computed the same roots.
-    case inStep([UInt8])
+    case inSync([UInt8])
     /// The sender's scopes and their roots. Later parts refer to a scope by its index in the
     /// concatenation of the round's lists.
     case scopes([ScopeEntry])
     /// The logs in a subtree of a scope's author trie.
-    case authors(scope: Int, path: AuthorTrie.Path, isAnswer: Bool, [AuthorEntry])
+    case authors(scope: Int, path: AuthorTrie.Path, isResponse: Bool, [AuthorEntry])
     /// The hashes of the sixteen children of a subtree of a scope's author trie.
     case branches(scope: Int, path: AuthorTrie.Path, [UInt64])
     /// Hashes of the children of subtrees of one author's tree.
@@ -52,14 +52,14 @@ package enum SyncPart: Hashable, Sendable {
     /// The live sequences of leaves that differ.
     case leaves(scope: Int, author: UInt64, [LeafEntry])
     /// The sequence numbers of the records that the sender requests.
-    case wants(scope: Int, author: UInt64, [LeafEntry])
+    case requests(scope: Int, author: UInt64, [LeafEntry])
 
     /// The number of the scope that it is about, if it is about one.
     var scopeNumber: Int? {
         switch self {
-        case .summary, .inStep, .scopes: nil
+        case .summary, .inSync, .scopes: nil
         case .authors(let number, _, _, _), .branches(let number, _, _),
-            .subtrees(let number, _, _, _), .leaves(let number, _, _), .wants(let number, _, _):
+            .subtrees(let number, _, _, _), .leaves(let number, _, _), .requests(let number, _, _):
             number
         }
     }
@@ -75,7 +75,7 @@ package enum SyncPart: Hashable, Sendable {
         package let frontier: UInt64
         package let hash: UInt64
         /// Whether the sender cannot ingest more of the log now, so that none should be sent.
-        package let isHeld: Bool
+        package let isPaused: Bool
     }
 
     /// A subtree of an author's tree with the hashes of its children; zero where a child is empty.
@@ -111,7 +111,7 @@ extension SyncPart {
 
     private enum Tag: UInt8 {
         case summary = 1
-        case inStep, scopes, authors, branches, subtrees, leaves, wants
+        case inSync, scopes, authors, branches, subtrees, leaves, requests
     }
 
     func encode(to writer: inout WireWriter) {
@@ -120,8 +120,8 @@ extension SyncPart {
             writer.u8(Tag.summary.rawValue)
             window.encode(to: &writer)
             writer.append(hash)
-        case .inStep(let proof):
-            writer.u8(Tag.inStep.rawValue)
+        case .inSync(let proof):
+            writer.u8(Tag.inSync.rawValue)
             writer.append(proof)
         case .scopes(let entries):
             writer.u8(Tag.scopes.rawValue)
@@ -130,17 +130,17 @@ extension SyncPart {
                 writer.scope(entry.scope)
                 writer.u48(entry.root)
             }
-        case .authors(let scope, let path, let isAnswer, let entries):
+        case .authors(let scope, let path, let isResponse, let entries):
             writer.u8(Tag.authors.rawValue)
             writer.count(scope)
             writer.path(path)
-            writer.u8(isAnswer ? 1 : 0)
+            writer.u8(isResponse ? 1 : 0)
             writer.count(entries.count)
             for entry in entries {
                 writer.u48(entry.tag)
                 writer.varint(entry.frontier)
                 writer.u48(entry.hash)
-                writer.u8(entry.isHeld ? 1 : 0)
+                writer.u8(entry.isPaused ? 1 : 0)
             }
         case .branches(let scope, let path, let hashes):
             writer.u8(Tag.branches.rawValue)
@@ -155,8 +155,8 @@ extension SyncPart {
             encodeSubtrees(entries, to: &writer)
         case .leaves(let scope, let author, let entries):
             Self.encodeLeaves(.leaves, scope, author: author, entries: entries, to: &writer)
-        case .wants(let scope, let author, let entries):
-            Self.encodeLeaves(.wants, scope, author: author, entries: entries, to: &writer)
+        case .requests(let scope, let author, let entries):
+            Self.encodeLeaves(.requests, scope, author: author, entries: entries, to: &writer)
         }
     }
 
@@ -198,7 +198,7 @@ extension SyncPart {
         case .summary:
             let window = try SyncWindow(from: &reader)
             self = .summary(try reader.take(SyncSpecification.summaryBytes), window)
-        case .inStep: self = .inStep(try reader.take(SyncSpecification.summaryBytes))
+        case .inSync: self = .inSync(try reader.take(SyncSpecification.summaryBytes))
         case .scopes:
             var entries: [ScopeEntry] = []
             for _ in 0..<(try reader.count("scopes", limit: SyncSpecification.scopesMax)) {
@@ -220,8 +220,8 @@ extension SyncPart {
         case .leaves:
             self = .leaves(
                 scope: try reader.scopeIndex(), author: try reader.u48(), try Self.leaves(&reader))
-        case .wants:
-            self = .wants(
+        case .requests:
+            self = .requests(
                 scope: try reader.scopeIndex(), author: try reader.u48(), try Self.leaves(&reader))
         }
     }
@@ -237,12 +237,12 @@ extension SyncPart {
             let frontier = try reader.varint()
             guard frontier <= Dot.sequenceMax else { throw .invalid("frontier") }
             let hash = try reader.u48()
-            let held = try reader.u8()
-            guard held <= 1 else { throw .invalid("flag of a log") }
+            let pausedFlag = try reader.u8()
+            guard pausedFlag <= 1 else { throw .invalid("flag of a log") }
             entries.append(
-                AuthorEntry(tag: tag, frontier: frontier, hash: hash, isHeld: held == 1))
+                AuthorEntry(tag: tag, frontier: frontier, hash: hash, isPaused: pausedFlag == 1))
         }
-        return .authors(scope: scope, path: path, isAnswer: flag == 1, entries)
+        return .authors(scope: scope, path: path, isResponse: flag == 1, entries)
     }
 
     private static func subtrees(_ reader: inout WireReader) throws(WireError) -> SyncPart {
@@ -326,7 +326,7 @@ extension WireReader {
 }
 
 /// How a peer broke the protocol; the session ends.
-package enum SyncRefusal: Error, Hashable {
+package enum SyncViolation: Error, Hashable {
     /// The peer sent more turns than a correct round needs.
     case endless
     /// A part is not valid for this role or state.

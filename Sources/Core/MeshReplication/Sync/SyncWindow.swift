@@ -29,7 +29,7 @@ package struct SyncWindow: Hashable, Sendable {
     }
 
     /// Scopes are assigned by the hash of their name, so both sides agree.
-    package func holds(_ scope: Scope) -> Bool {
+    package func contains(_ scope: Scope) -> Bool {
         if count == 1 { return true }
         let hash = Blake2b.hash(Array(scope.description.utf8)).array.prefix(8)
         return hash.reduce(0) { $0 << 8 | UInt64($1) } % UInt64(count) == UInt64(index)

@@ -9,7 +9,7 @@ internal import MeshReplication
 /// The records are grouped in pages, which are stored as local metadata. They are therefore written
 /// atomically with the removal, and lie in the file that an erasure overwrites.
 package struct DiscardArchive {
-    package static let mark: String = "discarded"
+    package static let metadataKey: String = "discarded"
     package static let period: Duration = .seconds(30 * 86_400)
     package static let bytesMax: Int = 16 << 20
     private static let pagesMax: Int = 4096
@@ -28,14 +28,14 @@ package struct DiscardArchive {
 
     package var isEmpty: Bool { pageSizes.allSatisfy { $0 == 0 } }
 
-    package static func mark(ofPage page: Int) -> String { "\(mark)/\(page)" }
+    package static func metadataKey(ofPage page: Int) -> String { "\(metadataKey)/\(page)" }
 
     /// Reports records as an incident and archives those that fit. `metadataKey` must be loaded.
     static func add(
         _ versions: [HeldVersion], of scope: Scope, context: RuleContext,
         in work: inout Workspace
     ) {
-        guard !scope.isOfMesh, context.drops[scope.namespace] == nil else { return }
+        guard !scope.isBuiltIn, context.drops[scope.namespace] == nil else { return }
         var pages: [(bytes: [UInt8], count: UInt64)] = []
         for held in versions
         where !held.record.isExpiry && !FilePart.isPart(held.record.key)
@@ -47,11 +47,11 @@ package struct DiscardArchive {
                 DiscardedRecord(scope: scope, held: held, time: 0).encoded
             pages[pages.count - 1].count += 1
         }
-        var archive: Self = Self(decoding: work.mark(mark))
+        var archive: Self = Self(decoding: work.metadata(metadataKey))
         for (bytes, count) in pages {
             let page: Int = archive.pageSizes.firstIndex(of: 0) ?? archive.pageSizes.count
             if page < pagesMax, archive.pageSizes.reduce(bytes.count, +) <= bytesMax {
-                archive.set(page, to: context.seal?.seal(bytes) ?? bytes, in: &work)
+                archive.set(page, to: context.cipher?.encrypt(bytes) ?? bytes, in: &work)
             } else {
                 archive.overflow &+= count
             }
@@ -61,8 +61,8 @@ package struct DiscardArchive {
 
     /// Does nothing if the page has changed since it was read.
     static func replace(_ page: Int, old: [UInt8]?, new: [UInt8], in work: inout Workspace) {
-        guard work.mark(mark(ofPage: page)) == old else { return }
-        var archive: Self = Self(decoding: work.mark(mark))
+        guard work.metadata(metadataKey(ofPage: page)) == old else { return }
+        var archive: Self = Self(decoding: work.metadata(metadataKey))
         archive.set(page, to: new, in: &work)
         if archive.isEmpty { archive.overflow = 0 }
         archive.save(in: &work)
@@ -71,13 +71,13 @@ package struct DiscardArchive {
     private mutating func set(_ page: Int, to bytes: [UInt8], in work: inout Workspace) {
         while pageSizes.count <= page { pageSizes.append(0) }
         pageSizes[page] = bytes.count
-        work.setMark(Self.mark(ofPage: page), to: bytes)
+        work.setMetadata(Self.metadataKey(ofPage: page), to: bytes)
     }
 
     private func save(in work: inout Workspace) {
         var writer: WireWriter = WireWriter()
         writer.u64(overflow)
         for size in pageSizes { writer.u32(UInt32(clamping: size)) }
-        work.setMark(Self.mark, to: writer.bytes)
+        work.setMetadata(Self.metadataKey, to: writer.bytes)
     }
 }

@@ -10,18 +10,18 @@ struct DiscardScan {
     private var remaining: [(log: LogName, range: ClosedRange<UInt64>)]
 
     init(_ ranges: [(log: LogName, range: ClosedRange<UInt64>)]) {
-        remaining = ranges.filter { !$0.log.scope.isOfMesh }
+        remaining = ranges.filter { !$0.log.scope.isBuiltIn }
     }
 
     /// What `resume` reads; nil at the end.
-    var needs: Needs? {
+    var reads: ReadSet? {
         guard let (log, range) = remaining.last else { return nil }
-        var needs: Needs = Needs()
-        needs.marks = [DiscardArchive.mark]
-        needs.records[log] = [Self.window(of: range)]
+        var reads: ReadSet = ReadSet()
+        reads.metadata = [DiscardArchive.metadataKey]
+        reads.records[log] = [Self.window(of: range)]
         let end: UInt64 = Self.window(of: range).upperBound
-        if end < range.upperBound { needs.gaps[log] = [end, end + 1] }
-        return needs
+        if end < range.upperBound { reads.gaps[log] = [end, end + 1] }
+        return reads
     }
 
     mutating func resume(_ context: RuleContext, in work: inout Workspace) {

@@ -22,8 +22,10 @@ package struct DiscardedRecord: Sendable {
         return writer.bytes
     }
 
-    package static func decode(page: [UInt8], seal: StorageSeal?) throws(WireError) -> [Self] {
-        guard let bytes = seal.map({ $0.open(page) }) ?? page else { throw .invalid("ciphertext") }
+    package static func decode(page: [UInt8], cipher: StorageCipher?) throws(WireError) -> [Self] {
+        guard let bytes = cipher.map({ $0.decrypt(page) }) ?? page else {
+            throw .invalid("ciphertext")
+        }
         var reader: WireReader = WireReader(bytes)
         var records: [Self] = []
         while reader.left > 0 {

@@ -29,14 +29,14 @@ struct ForkLosses {
         _ own: HeldVersion, of scope: Scope, replacedBy new: HeldVersion, now: UInt64,
         in work: Workspace
     ) {
-        if scope.isOfMesh { return }
+        if scope.isBuiltIn { return }
         let log: LogName = LogName(scope: scope, author: own.dot.author)
         if work.head(log).forksAt != nil { suspects[log, default: []].append(own) }
         let written: UInt64 = new.record.stamp.milliseconds
         let isFresh: Bool =
             new.record.stamp > own.record.stamp
-            && max(now, written) - min(now, written) <= Pulse.millisecondsMax
-        if !isFresh, !work.lives(in: scope).isSealed(log.author, through: 1) {
+            && max(now, written) - min(now, written) <= ClockJumpDetector.millisecondsMax
+        if !isFresh, !work.generations(in: scope).isSummarised(log.author, through: 1) {
             probes[log, default: []].append(own.dot.sequence)
         }
     }
@@ -59,21 +59,24 @@ struct ForkLosses {
     }
 
     /// Returns what the next call reads, or nil at the end.
-    mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> Needs? {
+    mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> ReadSet?
+    {
         if forked.isEmpty, suspects.isEmpty { return nil }
-        var needs: Needs = Needs()
+        var reads: ReadSet = ReadSet()
         switch phase {
         case .idle:
-            needs.kept = Set(forked.map { FamilyName(scope: $0.scope, node: context.node) })
+            reads.superseded = Set(forked.map { LogFamilyID(scope: $0.scope, node: context.node) })
             phase = .readingHistory
         case .readingHistory:
-            let history: [KeptVersion] = work.kept.values.flatMap(\.self)
+            let history: [ScopedVersion] = work.superseded.values.flatMap(\.self)
             for log in forked {
                 suspects[log, default: []] += history.filter { $0.log == log }.map(\.held)
             }
             for (log, versions) in suspects {
-                needs.marks.formUnion([DiscardArchive.mark, Self.mark(of: log)])
-                for held in versions { needs.add(keyOf: KeptVersion(scope: log.scope, held: held)) }
+                reads.metadata.formUnion([DiscardArchive.metadataKey, Self.metadataKey(of: log)])
+                for held in versions {
+                    reads.add(keyOf: ScopedVersion(scope: log.scope, held: held))
+                }
             }
             phase = .readingKeys
         case .readingKeys:
@@ -81,18 +84,18 @@ struct ForkLosses {
             self = ForkLosses()
             return nil
         }
-        return needs
+        return reads
     }
 
     /// Under this key are the time when the fork was found and the archived sequence numbers.
-    private static func mark(of log: LogName) -> String {
-        "forked/\(log.scope)/\(log.author.life.value)"
+    private static func metadataKey(of log: LogName) -> String {
+        "forked/\(log.scope)/\(log.author.generation.value)"
     }
 
     private func archive(
         _ log: LogName, _ context: RuleContext, now: UInt64, in work: inout Workspace
     ) {
-        var reader: WireReader = WireReader(work.mark(Self.mark(of: log)) ?? [])
+        var reader: WireReader = WireReader(work.metadata(Self.metadataKey(of: log)) ?? [])
         let found: UInt64 = (try? reader.varint()) ?? now
         var archived: Set<UInt64> = []
         while let sequence = try? reader.varint() { archived.insert(sequence) }
@@ -100,11 +103,11 @@ struct ForkLosses {
             Self.isLost($0, of: log, forkFound: found, in: work)
                 && archived.insert($0.dot.sequence).inserted
         }
-        guard !lost.isEmpty || work.mark(Self.mark(of: log)) == nil else { return }
+        guard !lost.isEmpty || work.metadata(Self.metadataKey(of: log)) == nil else { return }
         DiscardArchive.add(lost, of: log.scope, context: context, in: &work)
         var writer: WireWriter = WireWriter()
         for number in [found] + archived.sorted() { writer.varint(number) }
-        work.setMark(Self.mark(of: log), to: writer.bytes)
+        work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }
 
     /// Whether another node may have superseded a record unseen. The branches may diverge before
@@ -121,7 +124,7 @@ struct ForkLosses {
         let isOnBranch: Bool = held.dot.sequence >= work.head(log).forksAt ?? .max
         return !isRewritten
             && successors.contains {
-                $0.version.supersedes(held.version, lives: work.lives(in: log.scope))
+                $0.version.supersedes(held.version, generations: work.generations(in: log.scope))
                     && $0.dot.author.node != log.author.node
                     && ($0.record.stamp < held.record.stamp
                         || (isOnBranch && $0.record.stamp.milliseconds <= forkFound))

@@ -22,8 +22,9 @@ extension PartialWrite {
     func extensions(ofRequest request: Extensions) -> Extensions {
         var all: Extensions = request
         if isAutomatic {
-            let naming: [UInt8] = [RequestName.tag, RequestFingerprint.tag]
-            all = Extensions(all.fields.filter { !naming.contains($0.tag) }).setting(.automatic)
+            let requestTags: [UInt8] = [RequestInfo.tag, RequestFingerprint.tag]
+            all = Extensions(all.fields.filter { !requestTags.contains($0.tag) }).setting(
+                .automatic)
         }
         return lifetime.map { all.setting($0.field) } ?? all
     }

@@ -13,7 +13,7 @@ package enum EventID {
 
     /// The id of a log entry. All attempts of a request with an idempotency key share it.
     package static func entry(_ version: StoredVersion, in scope: Scope) -> String {
-        guard let write = OneWrite(version.record, .log) else {
+        guard let write = IdempotentWrite(version.record, .log) else {
             // The content tells two entries apart that a forked log has at one sequence number.
             return hash(.entry, scope) {
                 $0.author(version.dot.author)

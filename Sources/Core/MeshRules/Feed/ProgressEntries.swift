@@ -24,18 +24,18 @@ package enum ProgressText {
 /// The short name of a log within its scope. A consumer stores one for every log that it has read.
 package struct LogTag: Hashable, Sendable {
     let node: UInt64
-    let life: Life
+    let generation: WriterGeneration
 
     package init(_ author: Author) {
-        (node, life) = (ProgressText.abbreviation(of: author.node.array), author.life)
+        (node, generation) = (ProgressText.abbreviation(of: author.node.array), author.generation)
     }
 
     init?(_ text: String) {
         guard let numbers = ProgressText.decode(text, count: 2) else { return nil }
-        (node, life) = (numbers[0], Life(numbers[1]))
+        (node, generation) = (numbers[0], WriterGeneration(numbers[1]))
     }
 
-    var text: String { ProgressText.encode(node, life.value) }
+    var text: String { ProgressText.encode(node, generation.value) }
 }
 
 /// How far a consumer has read one log.

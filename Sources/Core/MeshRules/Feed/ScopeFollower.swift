@@ -5,9 +5,9 @@ internal import MeshReplication
 package import MeshTrust
 
 /// What a server holds of a scope, for comparison with a consumer's progress.
-package struct ScopeSurvey {
+package struct ScopeSnapshot {
     let heads: [(log: LogName, head: LogHead)]
-    let sealed: [Author: UInt64]
+    let summarised: [Author: UInt64]
     let revoked: RevokedLogs
     let isRepairing: Bool
     let writer: Author
@@ -16,10 +16,10 @@ package struct ScopeSurvey {
     ///   - heads: In the order in which the logs are to be scanned.
     ///   - writer: This server in its current writer generation.
     package init(
-        heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64], revoked: RevokedLogs,
+        heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64], revoked: RevokedLogs,
         isRepairing: Bool, writer: Author
     ) {
-        (self.heads, self.sealed, self.writer) = (heads, sealed, writer)
+        (self.heads, self.summarised, self.writer) = (heads, summarised, writer)
         (self.revoked, self.isRepairing) = (revoked, isRepairing)
     }
 }
@@ -32,9 +32,9 @@ package struct ScopeSurvey {
 /// the histories differ, it sends a *reset*: the whole scope. See the article `FeedProgress`.
 package struct ScopeFollower: Sendable {
     /// How long to wait without progress for records that the consumer has and this server lacks.
-    package static let patience = Duration.seconds(60)
+    package static let timeout = Duration.seconds(60)
     /// The same for a scope of which this server holds nothing, as while it is being filled.
-    package static let patienceWhenEmpty = Duration.seconds(3600)
+    package static let timeoutWhenEmpty = Duration.seconds(3600)
 
     private enum Phase: Equatable {
         case new
@@ -81,9 +81,9 @@ package struct ScopeFollower: Sendable {
     }
 
     /// Skips the records that the server holds now.
-    package mutating func skip(_ survey: ScopeSurvey) {
-        for (log, head) in survey.heads {
-            progress.advance(log.author, to: head.told?.through ?? 0)
+    package mutating func skip(_ snapshot: ScopeSnapshot) {
+        for (log, head) in snapshot.heads {
+            progress.advance(log.author, to: head.delivered?.through ?? 0)
             progress.pass(log.author, upTo: head.frontier)
             unsettled.insert(log.author)
         }
@@ -96,11 +96,11 @@ package struct ScopeFollower: Sendable {
     ///
     /// - Parameter position: finds the first live record of a log after a sequence number.
     package mutating func verify(
-        _ cursor: FeedPosition, against survey: ScopeSurvey,
+        _ cursor: FeedPosition, against snapshot: ScopeSnapshot,
         position: (LogName, UInt64) throws -> FeedPosition?
     ) rethrows {
         guard phase == .new, progress.isAttached else { return }
-        for (log, head) in survey.heads {
+        for (log, head) in snapshot.heads {
             let received: UInt64 = progress.highest(of: log.author)
             if head.frontier > received, let next = try position(log, received), next <= cursor {
                 return progress.discardCursor()
@@ -110,25 +110,26 @@ package struct ScopeFollower: Sendable {
 
     /// Chooses between waiting, scanning, streaming and a reset.
     package mutating func plan(
-        _ survey: ScopeSurvey, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
+        _ snapshot: ScopeSnapshot, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
-        let cuts = progress.retract(in: scope, by: survey.revoked)
+        let cutoffs = progress.retract(in: scope, by: snapshot.revoked)
         // No server lags in the log that it writes, unless it was rewound and reuses the numbers.
-        let written = survey.heads.first { $0.log.author == survey.writer }?.head.frontier ?? 0
+        let written = snapshot.heads.first { $0.log.author == snapshot.writer }?.head.frontier ?? 0
         let isSame =
-            try progress.compare(with: survey.heads, sealed: survey.sealed, commit: commit)
-            && progress.highest(of: survey.writer) <= written
-        var items = cuts.map { FeedItem(retractionAfter: $0, in: scope) }
+            try progress.compare(
+                with: snapshot.heads, summarised: snapshot.summarised, commit: commit)
+            && progress.highest(of: snapshot.writer) <= written
+        var items = cutoffs.map { FeedItem(retractionAfter: $0, in: scope) }
         // A reset that this connection began continues, unless there is a new cause.
         let needsReset =
-            !cuts.isEmpty || !isSame || progress.wouldRegress
+            !cutoffs.isEmpty || !isSame || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
-        if !cuts.isEmpty || !isSame { progress.requireReset() }
-        let patience = survey.heads.isEmpty ? Self.patienceWhenEmpty : Self.patience
-        let until = deadline ?? now + patience
-        if (progress.wouldRegress && now < until) || (needsReset && survey.isRepairing) {
+        if !cutoffs.isEmpty || !isSame { progress.requireReset() }
+        let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
+        let until = deadline ?? now + timeout
+        if (progress.wouldRegress && now < until) || (needsReset && snapshot.isRepairing) {
             progress.detach()
-            phase = .waiting(until: now < until ? until : now + patience)
+            phase = .waiting(until: now < until ? until : now + timeout)
             return items
         }
         if needsReset {
@@ -136,7 +137,9 @@ package struct ScopeFollower: Sendable {
             items.append(
                 FeedItem(resetOf: scope, generation: progress.generation, isComplete: false))
         }
-        let unread = survey.heads.filter { $0.head.frontier > progress.frontier(of: $0.log.author) }
+        let unread = snapshot.heads.filter {
+            $0.head.frontier > progress.frontier(of: $0.log.author)
+        }
         unsettled.formUnion(unread.map(\.log.author))
         if needsReset || (phase != .streaming && !progress.isAttached) {
             (unscanned, scanned, deferred) = (unread.reversed().map(\.log.author), nil, .max)
@@ -192,7 +195,7 @@ package struct ScopeFollower: Sendable {
 
     private mutating func advanceScan(to sequence: UInt64, head: LogHead) {
         guard let author = unscanned.last else { return }
-        progress.advance(author, to: min(sequence, deferred - 1, head.told?.through ?? 0))
+        progress.advance(author, to: min(sequence, deferred - 1, head.delivered?.through ?? 0))
     }
 
     // MARK: Streaming
@@ -206,7 +209,7 @@ package struct ScopeFollower: Sendable {
         let (dot, isState) = (version.dot, version.merge != .log)
         if let deadline {
             if progress.isAhead(in: dot.author) {
-                phase = .waiting(until: max(deadline, now + Self.patience))
+                phase = .waiting(until: max(deadline, now + Self.timeout))
             }
             return nil
         }
@@ -267,8 +270,8 @@ package struct ScopeFollower: Sendable {
         !versions.contains { other in
             guard other.dot != version.dot else { return false }
             guard version.merge == .log else { return other.merge != .log && willFollow(other) }
-            guard let write = OneWrite(other.record, other.merge) else { return false }
-            return write == OneWrite(version.record, .log) && wasSent(other)
+            guard let write = IdempotentWrite(other.record, other.merge) else { return false }
+            return write == IdempotentWrite(version.record, .log) && wasSent(other)
         }
     }
 
@@ -284,7 +287,7 @@ package struct ScopeFollower: Sendable {
         for author in unsettled {
             let log = LogName(scope: scope, author: author)
             let head = try head(log)
-            progress.advance(author, to: head.told?.through ?? 0)
+            progress.advance(author, to: head.delivered?.through ?? 0)
             try progress.anchor(log, at: head, commit: commit)
         }
         unsettled = []

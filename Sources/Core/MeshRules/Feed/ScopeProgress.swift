@@ -43,7 +43,7 @@ package struct ScopeProgress: Sendable {
     package init?(_ checkpoint: Checkpoint, in scope: Scope, held: [LogName]) {
         self.init(filter: 0)
         for log in held {
-            guard let told = checkpoint.told(of: log) else { continue }
+            guard let told = checkpoint.progress(of: log) else { continue }
             advance(log.author, to: told.through)
             logs[LogTag(log.author)]?.commit = told.commit
         }
@@ -144,18 +144,18 @@ package struct ScopeProgress: Sendable {
     /// - Returns: The last valid record of each. If there is any, the scope needs a reset.
     package mutating func retract(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
         guard !revoked.isEmpty, !DocumentAdmission.appliesTo(scope) else { return [] }
-        var cuts: [Dot] = []
+        var cutoffs: [Dot] = []
         for (tag, progress) in logs {
             for node in revoked.nodes(withPrefix: tag.node) {
-                let author = Author(node: node, life: tag.life)
+                let author = Author(node: node, generation: tag.generation)
                 guard let end = revoked.end(of: author, in: scope), end < progress.highest else {
                     continue
                 }
-                cuts.append(Dot(author: author, sequence: end))
+                cutoffs.append(Dot(author: author, sequence: end))
                 set(nil, for: tag)
             }
         }
-        return cuts.sorted()
+        return cutoffs.sorted()
     }
 
     /// Finds the logs in which this server lags behind the consumer.
@@ -166,19 +166,21 @@ package struct ScopeProgress: Sendable {
     ///   - commit: The id of the commit that holds a record; nil if it is no longer stored.
     /// - Returns: False if the consumer has read another history of a log.
     package mutating func compare(
-        with heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64],
+        with heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64],
         commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> Bool {
         let held = Dictionary(heads.map { (LogTag($0.log.author), $0) }) { first, _ in first }
-        let spent = Dictionary(sealed.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
+        let summarisedEnds = Dictionary(
+            summarised.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
         var isSameHistory = true
         lagging = []
-        for (author, end) in sealed where held[LogTag(author)] == nil && highest(of: author) > 0 {
+        for (author, end) in summarised where held[LogTag(author)] == nil && highest(of: author) > 0
+        {
             skip(author, through: end)
         }
         for (tag, progress) in logs {
             guard let (log, head) = held[tag] else {
-                if spent[tag] ?? 0 >= progress.highest {
+                if summarisedEnds[tag] ?? 0 >= progress.highest {
                     set(nil, for: tag)
                 } else {
                     lagging.insert(tag)

@@ -22,9 +22,9 @@ struct ForkEvidence {
     ) {
         let log: LogName = commit.header.log
         // A commit that was signed with a stolen key proves nothing about the earlier ones.
-        let rivals: [HeldCommit] = rivals.filter { !work.isStray($0.header, in: mesh) }
+        let rivals: [HeldCommit] = rivals.filter { !work.isUnlisted($0.header, in: mesh) }
         guard !rivals.isEmpty,
-            let news = work.fork(log, rivals.map(\.header) + [commit.header], in: mesh)
+            let update = work.recordFork(log, rivals.map(\.header) + [commit.header], in: mesh)
         else { return }
         let headers: [SignedHeader] =
             rivals.map { SignedHeader($0.header, $0.signature) }
@@ -37,7 +37,7 @@ struct ForkEvidence {
             let last: UInt64 = max(first, work.head(log).provenTo)
             work.findings[.fork, of: log.author.node].add(first...last, of: log)
         }
-        if case .began(let sequence) = news {
+        if case .began(let sequence) = update {
             followUps.restoreRecords(supersededBy: sequence...Dot.sequenceMax, of: log)
         }
     }
@@ -63,21 +63,21 @@ extension RecordTransaction {
     /// Selects the headers of a log that a store retains as evidence: the earliest pair that
     /// contradict each other, and the furthest one, because contexts may name the dots it proves.
     package static func evidence(_ headers: [CommitHeader], in mesh: MeshID) -> [CommitHeader] {
-        let sorted: [CommitHeader] = headers.sorted { one, other in
-            (one.first, one.last) == (other.first, other.last)
-                ? one.encoded.lexicographicallyPrecedes(other.encoded)
-                : (one.first, one.last) < (other.first, other.last)
+        let sorted: [CommitHeader] = headers.sorted { header, other in
+            (header.first, header.last) == (other.first, other.last)
+                ? header.encoded.lexicographicallyPrecedes(other.encoded)
+                : (header.first, header.last) < (other.first, other.last)
         }
-        var kept: [CommitHeader] = []
-        for (index, one) in sorted.enumerated() where kept.isEmpty {
-            let other = sorted[(index + 1)...].first { one.contradicts($0, in: mesh) }
-            if let other { kept = [one, other] }
+        var retained: [CommitHeader] = []
+        for (index, header) in sorted.enumerated() where retained.isEmpty {
+            let other = sorted[(index + 1)...].first { header.contradicts($0, in: mesh) }
+            if let other { retained = [header, other] }
         }
         if let furthest = sorted.max(by: { $0.last < $1.last }),
-            furthest.last > kept.map(\.last).max() ?? 0
+            furthest.last > retained.map(\.last).max() ?? 0
         {
-            kept.append(furthest)
+            retained.append(furthest)
         }
-        return kept
+        return retained
     }
 }

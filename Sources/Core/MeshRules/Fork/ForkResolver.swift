@@ -19,11 +19,11 @@ struct ForkResolver {
     }
 
     /// Asks whether a commit is already known to have lost. Its author tracks that for each record.
-    func addNeeds(of commit: Commit, to needs: inout Needs) {
+    func addReads(of commit: Commit, to reads: inout ReadSet) {
         if commit.header.author.node == node {
-            needs.losers.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })
+            reads.losers.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })
         } else {
-            needs.losers.insert(commit.header.id(in: mesh))
+            reads.losers.insert(commit.header.id(in: mesh))
         }
     }
 
@@ -87,14 +87,14 @@ struct ForkResolver {
         if header.first == 1 {
             work.inherit(header)
             followUps.noteChangedLineage(
-                of: FamilyName(scope: header.scope, node: header.author.node))
+                of: LogFamilyID(scope: header.scope, node: header.author.node))
         }
         return true
     }
 
     /// A commit that the inventory of a revoked node does not list never wins.
     private func beats(_ stored: CommitHeader, _ new: CommitHeader, in work: Workspace) -> Bool {
-        if work.isStray(stored, in: mesh) { return false }
+        if work.isUnlisted(stored, in: mesh) { return false }
         return stored.id(in: mesh) < new.id(in: mesh)
     }
 
@@ -104,7 +104,7 @@ struct ForkResolver {
     ) {
         let header: CommitHeader = commit.header
         let id: Digest = header.id(in: mesh)
-        if work.recordsKept(of: id).isSuperset(of: commit.proof.presentOffsets) { return }
+        if work.retainedOffsets(of: id).isSuperset(of: commit.proof.presentOffsets) { return }
         let fill = CommitsMessage(
             scope: header.scope, author: header.author, after: 0, through: 0, commits: [commit])
         work.change(.loser(id, of: header.author.node, fill))

@@ -69,7 +69,7 @@ enum RecordRescue {
                     merge: merge))
         }
         let inherited: Inheritance? = work.head(LogName(scope: header.scope, author: current))
-            .inherits.first { $0.life == header.author.life }
+            .inherits.first { $0.generation == header.author.generation }
         // A generation whose log or lineage reaches the fork claims to have seen both branches.
         if header.author == current
             || inherited?.through ?? 0 >= work.head(header.log).forksAt ?? .max

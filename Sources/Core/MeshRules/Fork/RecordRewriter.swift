@@ -68,7 +68,7 @@ struct RecordRewriter {
             return lost.record.with(explicitContext(of: lost, in: work), body: lost.record.body)
         case .counter:
             guard let old = try? CounterCell(decoding: lost.record.body),
-                let cell = old.again(beside: own.compactMap(\.cell), in: author.life)
+                let cell = old.rewritten(beside: own.compactMap(\.cell), in: author.generation)
             else { return nil }
             return lost.record.with(.empty, body: cell.encoded)
         }
@@ -80,7 +80,7 @@ struct RecordRewriter {
         let head: LogHead = work.head(LogName(scope: lost.scope, author: author))
         var seen: [Dot] = lost.record.context.dots
         for entry in head.inherits {
-            let ancestor = Author(node: author.node, life: entry.life)
+            let ancestor = Author(node: author.node, generation: entry.generation)
             seen.append(Dot(author: ancestor, sequence: entry.through))
         }
         // Dots from the fork on are ambiguous. An unproven record also covers its own old dot, in
@@ -90,7 +90,7 @@ struct RecordRewriter {
             ? min(lost.origin.sequence, (head.forksAt ?? .max) - 1)
             : min(lost.origin.sequence, head.forksAt ?? 1) - 1
         if certain > 0 { seen.append(Dot(author: author, sequence: certain)) }
-        return Context(seen).cut(keeping: Set(lost.record.context.dots))
+        return Context(seen).truncated(keeping: Set(lost.record.context.dots))
     }
 }
 

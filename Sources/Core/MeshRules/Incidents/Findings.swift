@@ -6,7 +6,7 @@ internal import MeshReplication
 /// The incidents that a server has detected and not yet published.
 package struct Findings: Sendable {
     /// A transaction saves its findings under this key, so that a crash loses none.
-    package static let mark: String = "incidents"
+    package static let metadataKey: String = "incidents"
     private static let countersMax: Int = 10_000
 
     /// The incidents by their keys. There is at most one for each kind and known server.
@@ -17,8 +17,8 @@ package struct Findings: Sendable {
     package init() {}
 
     /// The stored value is never cleared, because publishing an incident again changes nothing.
-    package init(mark: [UInt8], now: UInt64) throws(WireError) {
-        var reader: WireReader = WireReader(mark)
+    package init(stored: [UInt8], now: UInt64) throws(WireError) {
+        var reader: WireReader = WireReader(stored)
         while reader.left > 0 {
             let incident: Incident = try Incident(from: &reader)
             if now - min(now, incident.noticed) < Incident.retentionMilliseconds { add(incident) }

@@ -85,7 +85,7 @@ package struct Incident: Hashable, Sendable {
     private mutating func addPoints(_ run: ClosedRange<UInt64>, of author: Author, in scope: Scope)
     {
         // Bounded: the base is below 2^62, and a sequence number below 2^63.
-        let base: UInt64 = SeriesAllocator.hash("\(scope) \(author.life.value)") >> 2
+        let base: UInt64 = SeriesAllocator.hash("\(scope) \(author.generation.value)") >> 2
         if isCountComplete {
             points.insert(contentsOf: base + run.lowerBound..<base + run.upperBound + 1)
         }
@@ -98,7 +98,9 @@ package struct Incident: Hashable, Sendable {
         }
         if let known, item.keyHash != 0 { items[known] = item }
         if items.count == Self.itemsMax, !items.contains(where: { $0.scope == item.scope }),
-            let spare = items.lastIndex(where: { one in items.count { $0.scope == one.scope } > 1 })
+            let spare = items.lastIndex(where: { listed in
+                items.count { $0.scope == listed.scope } > 1
+            })
         {
             items.remove(at: spare)
         }
@@ -154,7 +156,7 @@ package struct Incident: Hashable, Sendable {
         writer.count(items.count)
         for item in items {
             writer.scope(item.scope)
-            writer.u64(item.dot.author.life.value)
+            writer.u64(item.dot.author.generation.value)
             writer.u64(item.dot.sequence)
             writer.u64(item.keyHash)
             writer.u8(item.number == nil ? 0 : 1)
@@ -180,7 +182,8 @@ package struct Incident: Hashable, Sendable {
         }
         for _ in 0..<(try reader.count("items", limit: Self.itemsMax)) {
             let scope: Scope = try reader.scope()
-            let author: Author = Author(node: server, life: Life(try reader.u64()))
+            let author: Author = Author(
+                node: server, generation: WriterGeneration(try reader.u64()))
             let dot: Dot = Dot(author: author, sequence: try reader.u64())
             guard (1...Dot.sequenceMax).contains(dot.sequence) else { throw .invalid("sequence") }
             var item: Item = Item(scope: scope, dot: dot, keyHash: try reader.u64())

@@ -5,18 +5,18 @@ internal import MeshReplication
 
 /// Finds incidents for the operator in verified commits: forks, rollbacks (a peer returns writes
 /// that this node has lost unnoticed) and receipt numbers that were issued twice.
-struct DamageDetector {
+struct IncidentDetector {
     /// The metadata key of the last time at which the database was known to be incomplete.
-    private static let refillMark: String = "refilled"
+    private static let refillTimeKey: String = "refilled"
 
     let node: NodeID
     let missing: MissingRecords
     let wall: UInt64
 
-    static func addNeeds(ofOwn records: [[Record]], in scope: Scope, to needs: inout Needs) {
-        needs.marks.insert(refillMark)
+    static func addReads(ofOwn records: [[Record]], in scope: Scope, to reads: inout ReadSet) {
+        reads.metadata.insert(refillTimeKey)
         for number in records.joined().compactMap({ SerialNumber($0.extensions) }) {
-            needs.marks.formUnion(SeriesAllocator.marks(of: number, in: scope))
+            reads.metadata.formUnion(SeriesAllocator.metadataKeys(of: number, in: scope))
         }
     }
 
@@ -25,14 +25,14 @@ struct DamageDetector {
         if input.missing.isExtentUnknown || !input.missing.scopes.isEmpty,
             work.counts.ingested + work.counts.written > 0
         {
-            work.setMark(refillMark, to: Array(String(input.wall).utf8))
+            work.setMetadata(refillTimeKey, to: Array(String(input.wall).utf8))
         }
         var found: Findings = work.findings
         if found.incidents.isEmpty { return found }
         for key in found.incidents.keys { found.incidents[key]?.noticed = input.wall }
         var all: Findings = input.findings
         all.add(found)
-        work.setMark(Findings.mark, to: all.sorted.flatMap(\.encoded))
+        work.setMetadata(Findings.metadataKey, to: all.sorted.flatMap(\.encoded))
         return found
     }
 
@@ -56,11 +56,12 @@ struct DamageDetector {
     func inspect(new commit: AdmittedCommit, in work: inout Workspace) {
         guard commit.commit.header.author.node == node else { return }
         let header: CommitHeader = commit.commit.header
-        if header.scope.isOfMesh || missing.mayAffect(header.scope) { return }
+        if header.scope.isBuiltIn || missing.mayAffect(header.scope) { return }
         // A peer that was offline during a deliberate restore returns its records late.
-        let mark: String = String(decoding: work.mark(Self.refillMark) ?? [], as: UTF8.self)
+        let stored: String = String(
+            decoding: work.metadata(Self.refillTimeKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.
-        let refilled: UInt64 = UInt64(mark).flatMap { $0 <= wall ? $0 : nil } ?? 0
+        let refilled: UInt64 = UInt64(stored).flatMap { $0 <= wall ? $0 : nil } ?? 0
         for (sequence, record) in zip(commit.commit.sequences, commit.records)
         where record.stamp.milliseconds > refilled {
             let dot: Dot = Dot(author: header.author, sequence: sequence)

@@ -14,7 +14,7 @@ struct CommitIngester {
     private let validator: CommitValidator
     private let evidence: ForkEvidence
     private let forks: ForkResolver
-    private let damage: DamageDetector
+    private let incidents: IncidentDetector
     private var merger: CommitMerger
     private(set) var gaps: GapTracker
 
@@ -23,47 +23,48 @@ struct CommitIngester {
         validator = CommitValidator(context, wallMilliseconds: input.wall)
         evidence = ForkEvidence(mesh: context.mesh)
         forks = ForkResolver(node: context.node, mesh: context.mesh)
-        damage = DamageDetector(node: context.node, missing: input.missing, wall: input.wall)
+        incidents = IncidentDetector(node: context.node, missing: input.missing, wall: input.wall)
         merger = CommitMerger(context, input: input)
         gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
 
     /// Adds what `ingest` reads.
-    static func addNeeds(
-        of message: CommitsMessage, records: [[Record]], context: RuleContext, to needs: inout Needs
+    static func addReads(
+        of message: CommitsMessage, records: [[Record]], context: RuleContext,
+        to reads: inout ReadSet
     ) {
         let (scope, node) = (message.scope, message.author.node)
-        needs.certificates.insert(node)
-        needs.inventories.insert(message.log)
-        needs.oldestAnswer = true
-        needs.families.insert(FamilyName(scope: scope, node: context.node))
-        needs.families.insert(FamilyName(scope: scope, node: node))
-        if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
-        PurgeFilter.addNeeds(of: message, to: &needs)
-        if node == context.node { DamageDetector.addNeeds(ofOwn: records, in: scope, to: &needs) }
+        reads.certificates.insert(node)
+        reads.inventories.insert(message.log)
+        reads.oldestOwnEntry = true
+        reads.families.insert(LogFamilyID(scope: scope, node: context.node))
+        reads.families.insert(LogFamilyID(scope: scope, node: node))
+        if let name = SystemNamespaces.policyKey(of: scope.namespace) { reads.keys.insert(name) }
+        PurgeFilter.addReads(of: message, to: &reads)
+        if node == context.node { IncidentDetector.addReads(ofOwn: records, in: scope, to: &reads) }
         let forks = ForkResolver(node: context.node, mesh: context.mesh)
         var ranges: [ClosedRange<UInt64>] = []
         for (commit, list) in zip(message.commits, records) {
             ranges.append(commit.header.range)
-            if !message.isRun || node == context.node { forks.addNeeds(of: commit, to: &needs) }
+            if !message.isRun || node == context.node { forks.addReads(of: commit, to: &reads) }
             for record in list {
-                needs.keys.insert(KeyName(scope: scope, key: record.key))
-                if let name = RequestName(record.extensions) {
-                    needs.idempotency.insert(RequestNaming.neighbours(name.name, in: scope))
-                    needs.idempotency.insert(RequestNaming.own(name.name, in: scope))
+                reads.keys.insert(KeyName(scope: scope, key: record.key))
+                if let name = RequestInfo(record.extensions) {
+                    reads.idempotency.insert(RequestIdentity.neighbourEntry(name.id, in: scope))
+                    reads.idempotency.insert(RequestIdentity.ownEntry(name.id, in: scope))
                 }
                 for dot in record.context.dots {
-                    needs.families.insert(FamilyName(scope: scope, node: dot.author.node))
+                    reads.families.insert(LogFamilyID(scope: scope, node: dot.author.node))
                 }
             }
         }
         // The commits of a fill are checked against the adjacent ones in the hash chain.
-        needs.commits[message.log, default: []] +=
+        reads.commits[message.log, default: []] +=
             message.isRun ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
-        needs.lastCommits.insert(message.log)
+        reads.lastCommits.insert(message.log)
         // A commit that loses a fork goes back to its author with its records. A fill may also find
         // rows whose commit is corrupt.
-        needs.records[message.log, default: []] += ranges
+        reads.records[message.log, default: []] += ranges
     }
 
     /// Applies a message. A forgery changes nothing. If a commit must wait for a dependency, the
@@ -78,7 +79,7 @@ struct CommitIngester {
     ) -> IngestOutcome {
         let log: LogName = received.message.log
         var outcome = IngestOutcome()
-        outcome.before = work.head(log).frontier
+        outcome.previousFrontier = work.head(log).frontier
         do throws(Refusal) {
             try process(
                 received, records: records, author: &author, in: &work, followUps: &followUps,
@@ -96,8 +97,8 @@ struct CommitIngester {
         followUps.forkLosses.finish(received.message, at: context.node, outcome: &outcome)
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
-        outcome.commit = head.isWhole ? head.id : nil
-        if outcome.waits != nil { work.counts.waiting += 1 }
+        outcome.commit = head.isIntact ? head.id : nil
+        if outcome.waitsFor != nil { work.counts.waiting += 1 }
         return outcome
     }
 
@@ -169,7 +170,7 @@ struct CommitIngester {
         {
             guard message.through <= cutoff,
                 message.commits.allSatisfy({
-                    $0.header.last <= cutoff && !work.isStray($0.header, in: context.mesh)
+                    $0.header.last <= cutoff && !work.isUnlisted($0.header, in: context.mesh)
                 })
             else { throw .revoked }
         }
@@ -180,7 +181,8 @@ struct CommitIngester {
     /// log may be left out of the digests here, so anti-entropy would never compare its records.
     /// Its runs are therefore handled like fills.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
-        message.isRun && !work.lives(in: message.scope).isSealed(message.author, through: 1)
+        message.isRun
+            && !work.generations(in: message.scope).isSummarised(message.author, through: 1)
     }
 
     /// Validates the new commits in order, up to the first that cannot be applied yet.
@@ -205,7 +207,7 @@ struct CommitIngester {
                 work.counts.verifications += 1
             } catch {
                 switch error {
-                case .waits(let dependency): outcome.waits = dependency
+                case .waits(let dependency): outcome.waitsFor = dependency
                 case .refused(let refusal):
                     // A forgery proves nothing about the log that it claims to belong to.
                     guard refusal.blocksLog else { throw refusal }
@@ -235,7 +237,7 @@ struct CommitIngester {
             }),
             received.verified(at: message.commits.count - 1, in: context.mesh) != nil
         else { return }
-        work.witness(last.header, last.signature, in: context.mesh)
+        work.storeEvidence(last.header, last.signature, in: context.mesh)
         outcome.provenTo = last.header.last
     }
 
@@ -248,7 +250,7 @@ struct CommitIngester {
         else { return }
         let log: LogName = next.header.log
         if next.header.previous == head.id {
-            if head.isWhole { merger.noteContinuation(of: log) }
+            if head.isIntact { merger.noteContinuation(of: log) }
         } else if let last = work.lastCommit(of: log), last.header.last == head.frontier {
             evidence.record(
                 next, against: [last], in: &work, followUps: &followUps, outcome: &outcome)
@@ -267,7 +269,7 @@ struct CommitIngester {
         let frontier: UInt64 = work.head(first.log).frontier
         // A generation's lineage must be known before its first record is merged.
         if first.first == 1, frontier == 0 { work.inherit(first) }
-        let isOfNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
+        let isFromNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
         let recordCount: Int = commits.reduce(0) { $0 + $1.records.count }
         work.reserve(commits: commits.count, records: recordCount, in: first.log)
         var last: Int?
@@ -280,8 +282,8 @@ struct CommitIngester {
                 evidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
-            if rivals.contains(where: { !work.isStray($0.header, in: context.mesh) }) {
-                damage.inspect(contested: admitted, in: &work)
+            if rivals.contains(where: { !work.isUnlisted($0.header, in: context.mesh) }) {
+                incidents.inspect(contested: admitted, in: &work)
             }
             for rival in rivals where header.author.node == context.node {
                 // A losing commit is removed with its superseded records.
@@ -298,7 +300,7 @@ struct CommitIngester {
                 continue
             }
             RetryInspector(author: author).inspect(
-                admitted, isOfNeighbour: isOfNeighbour, in: &work,
+                admitted, isFromNeighbour: isFromNeighbour, in: &work,
                 retries: &followUps.retries)
             let stored: HeldCommit? = overlapping.first { $0.header == header }
             if stored == nil, header.author.node == context.node {
@@ -309,7 +311,9 @@ struct CommitIngester {
             merger.merge(
                 admitted, into: stored, isFill: isFill, in: &work, followUps: &followUps,
                 outcome: &outcome)
-            if !isFill, outcome.stored > storedBefore { damage.inspect(new: admitted, in: &work) }
+            if !isFill, outcome.stored > storedBefore {
+                incidents.inspect(new: admitted, in: &work)
+            }
             last = index
         }
         return last.map { commits[$0].commit }

@@ -13,7 +13,7 @@ struct CommitMerger {
     private let ownCertificates: [Certificate]
     /// The generations in which this process has written, so that it should know all their records.
     /// After a clock jump the initial one is excluded, since a restored snapshot explains new ones.
-    private let ownGenerations: [Life]
+    private let ownGenerations: [WriterGeneration]
     /// Own logs that a peer has shown to continue from the very commit with which they ended here.
     private var continuedLogs: Set<LogName> = []
 
@@ -23,7 +23,8 @@ struct CommitMerger {
         root = context.root
         ownCertificates = context.certificates
         ownGenerations =
-            input.earlier.filter { $0 != input.life } + (input.hasSkipped ? [] : [input.life])
+            input.earlierGenerations.filter { $0 != input.generation }
+            + (input.hasClockJumped ? [] : [input.generation])
     }
 
     /// Notes that the records of a log that arrive next were written after all that are here.
@@ -45,7 +46,7 @@ struct CommitMerger {
         for (index, sequence) in commit.sequences.enumerated() {
             let id: Digest = admitted.ids[index]
             let row: HeldCommit.Row? = rows[sequence]
-            let isPresent: Bool = row.map { $0.id == id && $0.isWhole } ?? false
+            let isPresent: Bool = row.map { $0.id == id && $0.isIntact } ?? false
             if isPresent, !isFill { continue }
             let held = HeldVersion(
                 dot: Dot(author: header.author, sequence: sequence), id: id,
@@ -66,7 +67,7 @@ struct CommitMerger {
         }
         // Both proofs lead to the same signed root, so their union does too.
         let proof: CommitProof = stored.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
-        work.keep(
+        work.storeCommit(
             header, commit.signature, proof: proof,
             parity: LeafParity(of: rows, proof, from: header.first), rows: rows)
         guard isFill else { return }
@@ -81,9 +82,9 @@ struct CommitMerger {
         _ held: HeldVersion, bytes: [UInt8], into scope: Scope, isFill: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) -> Bool {
-        let lives: ScopeLives = work.lives(in: scope)
+        let generations: ScopeGenerations = work.generations(in: scope)
         let live: [HeldVersion] = work.live(held.record.key, in: scope)
-        switch Merge.integrate(held.version, into: live.map(\.version), lives: lives) {
+        switch Merge.integrate(held.version, into: live.map(\.version), generations: generations) {
         case .superseded(let winner):
             if mayBeConcurrent(arriving: held.dot, with: winner, in: scope) {
                 rescue(held, of: scope, in: &work, followUps: &followUps)
@@ -95,7 +96,7 @@ struct CommitMerger {
                     that: winner, supersedes: held.dot, in: scope, among: live)
             }
             return false
-        case .lives(let superseded):
+        case .live(let superseded):
             for old in live where superseded.contains(old.dot) {
                 if mayBeConcurrent(arriving: held.dot, with: old.dot, in: scope) {
                     rescue(old, of: scope, in: &work, followUps: &followUps)
@@ -123,10 +124,12 @@ struct CommitMerger {
         _ held: HeldVersion, of scope: Scope, wasLive: Bool, in work: inout Workspace,
         outcome: inout IngestOutcome
     ) -> Bool {
-        let lives: ScopeLives = work.lives(in: scope)
+        let generations: ScopeGenerations = work.generations(in: scope)
         let name = KeyName(scope: scope, key: held.record.key)
         let live: [HeldVersion] = work.live(name)
-        if let winner = live.first(where: { $0.version.supersedes(held.version, lives: lives) }) {
+        if let winner = live.first(where: {
+            $0.version.supersedes(held.version, generations: generations)
+        }) {
             outcome.evidence += Self.proof(
                 that: winner.dot, supersedes: held.dot, in: scope, among: live)
             if wasLive { work.supersede(held, in: scope, by: winner.dot) }
@@ -137,8 +140,8 @@ struct CommitMerger {
             outcome.evidence.append(.evidence(scope, held.dot.author))
         }
         // The record that superseded it may have been removed without this node noticing.
-        if !wasLive { work.revive(KeptVersion(scope: scope, held: held)) }
-        for old in live where held.version.supersedes(old.version, lives: lives) {
+        if !wasLive { work.revive(ScopedVersion(scope: scope, held: held)) }
+        for old in live where held.version.supersedes(old.version, generations: generations) {
             work.supersede(old, in: scope, by: held.dot)
             work.change(.notice(name))
         }
@@ -169,7 +172,7 @@ struct CommitMerger {
     /// machine was then restored from a snapshot, or a copy of it is running.
     private func mayBeConcurrent(arriving dot: Dot, with other: Dot, in scope: Scope) -> Bool {
         dot.author.node == node && other.author == dot.author
-            && ownGenerations.contains(dot.author.life)
+            && ownGenerations.contains(dot.author.generation)
             && !continuedLogs.contains(LogName(scope: scope, author: dot.author))
     }
 

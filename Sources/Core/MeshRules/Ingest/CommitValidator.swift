@@ -74,12 +74,12 @@ struct CommitValidator {
             permit = try authorize(header, certificates: certificates, in: &work)
             previous = permit
         }
-        guard header.extensions.critical == nil else { throw .refused(.newer) }
+        guard header.extensions.firstCriticalTag == nil else { throw .refused(.newer) }
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
         // A lineage summary lists logs that may be gone, and a counter cell lists what it counts.
-        if !header.author.life.isSeal, permit.merge != .counter {
+        if !header.author.generation.isSummary, permit.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
         for (record, sequence) in zip(records, verified.commit.sequences) {
@@ -107,10 +107,10 @@ struct CommitValidator {
     private func validate(
         _ record: Record, at dot: Dot, of scope: Scope, merge: MergeKind, in work: Workspace
     ) throws(Obstacle) {
-        guard record.extensions.critical == nil else { throw .refused(.newer) }
+        guard record.extensions.firstCriticalTag == nil else { throw .refused(.newer) }
         guard Self.hasShape(record, of: merge, by: dot.author) else { throw .refused(.wrongMerge) }
         do throws(Refusal) {
-            try DocumentAdmission.judge(record, in: scope, root: root)
+            try DocumentAdmission.validate(record, in: scope, root: root)
         } catch { throw .refused(error) }
         // An inventory list has no signature. Only a revocation that names it authenticates it.
         if scope.namespace == Inventory.namespace,
@@ -133,7 +133,8 @@ struct CommitValidator {
         case .log: record.part.isEmpty && record.kind == .put && record.context.dots.isEmpty
         case .counter:
             record.part.isEmpty && record.kind == .put && record.context.dots.isEmpty
-                && (try? CounterCell(decoding: record.body))?.entries.last?.life == author.life
+                && (try? CounterCell(decoding: record.body))?.entries.last?.generation
+                    == author.generation
         case .fields: FieldSpecification.admits(record)
         }
     }
@@ -147,13 +148,17 @@ struct CommitValidator {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).provenTo >= dot.sequence { return }
         // A lineage summary that has lost a fork may have been the only proof.
-        let lives: Lives = work.lives(in: scope)[node: dot.author.node]
-        if lives.sealedEnd(of: dot.author.life) >= dot.sequence || lives.hasForkedSeal { return }
+        let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
+        if generations.summarisedEnd(of: dot.author.generation) >= dot.sequence
+            || generations.hasForkedSummary
+        {
+            return
+        }
         // Nothing will arrive beyond a revocation's cutoff. Up to it, the operator's signature
         // vouches for records that may be superseded everywhere.
         if !DocumentAdmission.appliesTo(scope), work.revoked.end(of: dot.author, in: scope) != nil {
             return
         }
-        throw .waits(.place(log, sequence: dot.sequence))
+        throw .waits(.record(log, sequence: dot.sequence))
     }
 }

@@ -21,15 +21,15 @@ package enum DocumentAdmission {
     }
 
     /// Whether a key holds a namespace's signed policies, all of which share that one key.
-    static func isOfPolicies(_ key: RecordKey) -> Bool {
+    static func isPolicyKey(_ key: RecordKey) -> Bool {
         key.utf8.starts(with: Array("namespaces/".utf8))
     }
 
-    static func judge(_ record: Record, in scope: Scope, root: RootDocument) throws(Refusal) {
-        try judge(record.kind, record.key, body: record.body, in: scope, root: root)
+    static func validate(_ record: Record, in scope: Scope, root: RootDocument) throws(Refusal) {
+        try validate(record.kind, record.key, body: record.body, in: scope, root: root)
     }
 
-    static func judge(
+    static func validate(
         _ kind: Record.Kind, _ key: RecordKey, body: [UInt8], in scope: Scope,
         root: RootDocument
     ) throws(Refusal) {
@@ -59,7 +59,7 @@ package enum DocumentAdmission {
                 Erasure.scope(for: erasure.scope) == scope, erasure.key == key
             else { throw .badErasure }
         case NamespacePolicy.meshNamespace:
-            guard isOfPolicies(key) else { return }
+            guard isPolicyKey(key) else { return }
             guard kind == .put, let namespace = NamespacePolicy.namespace(of: key),
                 let document = try? PolicyDocument(decoding: body, root: root),
                 document.namespace == namespace

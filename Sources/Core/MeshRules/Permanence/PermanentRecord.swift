@@ -62,7 +62,7 @@ package struct PermanentRecord: Hashable, Sendable {
         let keyBytes: [UInt8] = try reader.medium("key", limit: RecordKey.byteCountMax)
         let body: [UInt8] = try reader.medium("body", limit: Record.bodyBytesMax)
         guard let key = try? RecordKey(validating: keyBytes),
-            BuiltIn.policy(of: scope.namespace)?.has(scope) == true,
+            SystemNamespaces.policy(of: scope.namespace)?.has(scope) == true,
             let record = Self(KeyName(scope: scope, key: key), body: body), record.body == body
         else { throw .invalid("permanent record") }
         self = record
@@ -95,11 +95,11 @@ package struct PermanentRecord: Hashable, Sendable {
     }
 
     /// Whether its signer's key is current, or it was retained when that key was retired.
-    package func stands(under root: RootDocument) -> Bool {
+    package func isValid(under root: RootDocument) -> Bool {
         switch kind {
         case .tokenRevocation: true
-        case .policy: (try? PolicyDocument(verified: body))?.stands(under: root) == true
-        case .erasure: (try? Erasure(verified: body))?.stands(under: root) == true
+        case .policy: (try? PolicyDocument(verified: body))?.isValid(under: root) == true
+        case .erasure: (try? Erasure(verified: body))?.isValid(under: root) == true
         case .fleetChange: (try? FleetChange(verified: body))?.isValid(under: root) == true
         }
     }

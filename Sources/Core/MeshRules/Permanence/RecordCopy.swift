@@ -72,14 +72,14 @@ package struct RecordCopy: Sendable {
     package func verify(under root: RootDocument) throws(WireError) -> Certificate? {
         guard record.kind == .tokenRevocation else {
             do throws(Refusal) {
-                try DocumentAdmission.judge(
+                try DocumentAdmission.validate(
                     .put, record.name.key, body: record.body, in: record.name.scope, root: root)
             } catch { throw .invalid("signature") }
             return nil
         }
         guard let endorsement,
             let signer = try? Certificate(
-                decoding: endorsement.certificate, root: root, mayLack: .goodKey),
+                decoding: endorsement.certificate, root: root, waiving: .trustedKey),
             Self.mayEndorse(record, as: signer),
             VerifyingKey(signer.node).verify(
                 endorsement.signature, of: record.encoded, for: .endorsement, in: root.meshID)

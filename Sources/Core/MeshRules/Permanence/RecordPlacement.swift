@@ -44,11 +44,13 @@ package struct RecordPlacement: Sendable {
         var members: [String: [[Certificate]]] = [:]
         var names: Set<[String]> = []
         // A later ticket of the same name replaces a server.
-        for one in others where names.insert([one.ticket.site, one.ticket.node]).inserted {
-            guard !isGone(one), let history = histories[one.node], history.first == one,
-                newest.allows(.write, CopyCodec.scope(at: one.ticket.site))
+        for certificate in others
+        where names.insert([certificate.ticket.site, certificate.ticket.node]).inserted {
+            guard !isGone(certificate), let history = histories[certificate.node],
+                history.first == certificate,
+                newest.allows(.write, CopyCodec.scope(at: certificate.ticket.site))
             else { continue }
-            members[one.ticket.site, default: []].append(history)
+            members[certificate.ticket.site, default: []].append(history)
         }
         self.members = members
         var seen: Set<String> = [newest.ticket.site, newest.ticket.appSite]
@@ -58,7 +60,8 @@ package struct RecordPlacement: Sendable {
 
     /// Where a record of a scope belongs if no log holds it any more.
     package func targetIfLost(in scope: Scope) -> Target? {
-        let mayWrite: Bool = BuiltIn.policy(of: scope.namespace)?.admits(writers, to: scope) == true
+        let mayWrite: Bool =
+            SystemNamespaces.policy(of: scope.namespace)?.admits(writers, to: scope) == true
         if mayWrite, own.allows(.read, scope) { return .original }
         return own.ticket.isCentral ? nil : .upstream(site: own.ticket.site)
     }

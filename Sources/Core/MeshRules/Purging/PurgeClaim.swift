@@ -31,7 +31,7 @@ package struct PurgeClaim: Sendable {
     /// This many fit in a record even if each belongs to another log.
     private static let rangesMax: Int = 1000
     /// How long the centre waits for missing logs and for the claims of their authors.
-    private static let patience: Duration = .seconds(86_400)
+    private static let timeout: Duration = .seconds(86_400)
 
     package let scope: Scope
     package let entries: DotSet
@@ -45,7 +45,7 @@ package struct PurgeClaim: Sendable {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("purge claim version") }
         scope = try reader.scope()
-        guard !scope.isOfMesh else { throw .invalid("scope") }
+        guard !scope.isBuiltIn else { throw .invalid("scope") }
         entries = try DotSet(from: &reader)
         guard entries.prefix(rangeCount: Self.rangesMax) == entries else {
             throw .invalid("ranges")
@@ -72,7 +72,7 @@ package struct PurgeClaim: Sendable {
     /// Checks the claim against the centre's own knowledge, since the claimant may be compromised.
     ///
     /// - Returns: The records to list, and whether the rest is refused for good.
-    package func judge(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
+    package func validate(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
         let seen: DotSet = entries.intersection(evidence.onceListed)
         let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
         let gaps: DotSet = absent.intersection(evidence.known)
@@ -80,6 +80,6 @@ package struct PurgeClaim: Sendable {
             gaps.logs.filter {
                 evidence.hasLostCentre && evidence.represented.contains($0.key.node)
             })
-        return (seen.union(certain), certain == absent || evidence.age >= Self.patience)
+        return (seen.union(certain), certain == absent || evidence.age >= Self.timeout)
     }
 }

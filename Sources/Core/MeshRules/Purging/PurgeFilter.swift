@@ -25,15 +25,15 @@ struct PurgeFilter {
     }
 
     /// Adds the purge lists that `filter` reads.
-    static func addNeeds(of message: CommitsMessage, to needs: inout Needs) {
-        guard !message.scope.isOfMesh else { return }
+    static func addReads(of message: CommitsMessage, to reads: inout ReadSet) {
+        guard !message.scope.isBuiltIn else { return }
         var last: UInt64?
         for commit in message.commits where !commit.records.isEmpty {
             // A commit is shorter than a list's span, so it touches at most two lists.
             for sequence in [commit.header.first, commit.header.last]
             where (sequence - 1) / PurgeList.span != last {
                 last = (sequence - 1) / PurgeList.span
-                needs.keys.insert(KeyName(listOf: message.log, holding: sequence))
+                reads.keys.insert(KeyName(listOf: message.log, holding: sequence))
             }
         }
     }
@@ -41,14 +41,14 @@ struct PurgeFilter {
     /// Whether `filter` can remove any record of a scope.
     func applies(to scope: Scope, in work: inout Workspace) -> Bool {
         if erasures[scope] != nil { return true }
-        return !scope.isOfMesh && work.purgeRule(of: scope, root: root, now: now).isEnabled
+        return !scope.isBuiltIn && work.purgeRule(of: scope, root: root, now: now).isEnabled
     }
 
     /// Returns the commit as a server would send it that has purged it already.
     func filter(_ admitted: AdmittedCommit, in work: inout Workspace) -> AdmittedCommit {
         let (commit, log) = (admitted.commit, admitted.commit.header.log)
         let rule: PurgeRule? =
-            log.scope.isOfMesh ? nil : work.purgeRule(of: log.scope, root: root, now: now)
+            log.scope.isBuiltIn ? nil : work.purgeRule(of: log.scope, root: root, now: now)
         let erased: ErasureSet? = erasures[log.scope]
         let barrier: DotSet? = barriers[log.scope]
         var dropped: [Int: Digest] = [:]

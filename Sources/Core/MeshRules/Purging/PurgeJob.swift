@@ -11,7 +11,7 @@ package enum PurgeJob: Sendable {
     /// Hides or removes rows within a range of a log, and drops the commits that have none left.
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
     /// Restores hidden rows that no list names any more.
-    case restore([KeptVersion])
+    case restore([ScopedVersion])
     /// Stops waiting for corrupt records that no peer has any more.
     case forgetHoles(LogName, SequenceSet)
     /// Replaces a commit that lost a fork with what remains of it after an erasure.
@@ -21,26 +21,29 @@ package enum PurgeJob: Sendable {
     /// Removes the feed's notices up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores the purger's progress.
-    case mark(String, [UInt8])
+    case metadata(String, [UInt8])
 
     /// A hidden row is stored as superseded by this dot. No real node has its ID.
-    package static let hider = Dot(author: Author(node: NodeID(.zero), life: Life(0)), sequence: 1)
+    package static let placeholderSuccessor = Dot(
+        author: Author(node: NodeID(.zero), generation: WriterGeneration(0)), sequence: 1)
 
     /// Adds what `apply` reads.
-    func addNeeds(to needs: inout Needs) {
+    func addReads(to reads: inout ReadSet) {
         switch self {
         case .rows(let log, let range, _):
-            needs.commits[log, default: []].append(range)
-            needs.records[log, default: []].append(range)
+            reads.commits[log, default: []].append(range)
+            reads.records[log, default: []].append(range)
         case .restore(let hidden):
             for row in hidden {
                 let sequence: UInt64 = row.held.dot.sequence
-                needs.records[row.log, default: []].append(sequence...sequence)
-                needs.add(keyOf: row)
+                reads.records[row.log, default: []].append(sequence...sequence)
+                reads.add(keyOf: row)
             }
         case .replaceDiscarded(let page, _, _):
-            needs.marks.formUnion([DiscardArchive.mark, DiscardArchive.mark(ofPage: page)])
-        case .forgetHoles, .replaceLoser, .forgetNotices, .mark: break
+            reads.metadata.formUnion([
+                DiscardArchive.metadataKey, DiscardArchive.metadataKey(ofPage: page),
+            ])
+        case .forgetHoles, .replaceLoser, .forgetNotices, .metadata: break
         }
     }
 
@@ -62,7 +65,7 @@ package enum PurgeJob: Sendable {
         case .replaceDiscarded(let page, let old, let new):
             DiscardArchive.replace(page, old: old, new: new, in: &work)
         case .forgetNotices(let position): work.change(.forgetNotices(through: position))
-        case .mark(let name, let value): work.change(.mark(name, value))
+        case .metadata(let name, let value): work.change(.metadata(name, value))
         }
         return nil
     }
@@ -75,7 +78,7 @@ package enum PurgeJob: Sendable {
         for (row, action) in rows {
             switch action {
             case .hide where isStored(row.held, isLive: true, of: log, in: work):
-                work.supersede(row.held, in: log.scope, by: hider)
+                work.supersede(row.held, in: log.scope, by: placeholderSuccessor)
                 guard row.held.record.kind == .put else { continue }
                 work.change(.notice(KeyName(scope: log.scope, key: row.held.record.key)))
             case .remove

@@ -46,7 +46,7 @@ package struct PurgeLedger: Hashable, Sendable {
     /// See `ScopeLists.misdated`.
     package private(set) var misdated = DotSet()
     /// These values were live here, or had not arrived, when they were listed.
-    private var doubted = DotSet()
+    private var disputed = DotSet()
     /// These entries are waiting for the end of their grace period.
     private var batches: [Batch] = []
     /// These verified entries are in no list.
@@ -59,7 +59,7 @@ package struct PurgeLedger: Hashable, Sendable {
     private var recent: DotSet { batches.reduce(DotSet()) { $0.union($1.entries) } }
 
     /// Every entry that this server has seen in a list.
-    package var entries: DotSet { verified.union(withdrawn).union(doubted).union(recent) }
+    package var entries: DotSet { verified.union(withdrawn).union(disputed).union(recent) }
 
     /// The time since entries last left the lists; nil if none has within the claim period.
     package func timeSinceLoss(at now: UInt64) -> Duration? {
@@ -80,14 +80,16 @@ package struct PurgeLedger: Hashable, Sendable {
         let before: DotSet = lost.union(withdrawn)
         lost = verified.subtracting(lists.listed)
         addBatch(withdrawn.intersection(lists.listed), at: rule.now)
-        withdrawn = withdrawn.union(doubted).union(recent).subtracting(lists.listed)
+        withdrawn = withdrawn.union(disputed).union(recent).subtracting(lists.listed)
         misdated = misdated.union(lists.misdated.intersection(verified))
         updateBatches { $0.intersection(lists.listed) }
         let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
         lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
         if !isHolding(under: rule) {
             // The disputed values are restored, and no claim may hide them again.
-            (doubted, withdrawn) = (doubted.subtracting(withdrawn), withdrawn.subtracting(doubted))
+            (disputed, withdrawn) = (
+                disputed.subtracting(withdrawn), withdrawn.subtracting(disputed)
+            )
         }
         if timeSinceLoss(at: rule.now) ?? .zero >= Self.claimPeriod {
             (withdrawn, lostAt) = (DotSet(), nil)
@@ -95,11 +97,11 @@ package struct PurgeLedger: Hashable, Sendable {
     }
 
     /// Records listed entries that this server cannot confirm to be obsolete.
-    package mutating func doubt(_ entries: DotSet, at now: UInt64) {
+    package mutating func dispute(_ entries: DotSet, at now: UInt64) {
         if entries.isEmpty { return }
-        let fresh: DotSet = entries.subtracting(verified).subtracting(doubted)
+        let fresh: DotSet = entries.subtracting(verified).subtracting(disputed)
         addBatch(fresh, at: now)
-        doubted = doubted.union(fresh)
+        disputed = disputed.union(fresh)
     }
 
     /// Records a sweep that has read every row of `listed`.
@@ -108,15 +110,15 @@ package struct PurgeLedger: Hashable, Sendable {
     package mutating func record(
         _ findings: Findings, of listed: DotSet, delay: Duration, now: UInt64
     ) {
-        addBatch(listed.subtracting(verified).subtracting(doubted.union(recent)), at: now)
-        doubted = doubted.subtracting(findings.expired)
+        addBatch(listed.subtracting(verified).subtracting(disputed.union(recent)), at: now)
+        disputed = disputed.subtracting(findings.expired)
         var due: DotSet = findings.expired.union(findings.superseded)
         for index in batches.indices {
             batches[index].listedAt = min(batches[index].listedAt, now)
             guard .milliseconds(now - batches[index].listedAt) >= delay else { continue }
             due = due.union(batches[index].entries)
         }
-        verified = verified.union(due.subtracting(doubted))
+        verified = verified.union(due.subtracting(disputed))
         updateBatches { $0.subtracting(due) }
     }
 
@@ -137,13 +139,13 @@ package struct PurgeLedger: Hashable, Sendable {
 
     /// Returns true if entries are disputed and a central server was revoked since the last call.
     package mutating func note(revokedCentres count: Int) -> Bool {
-        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
+        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !disputed.isEmpty
     }
 
     /// What may stay in the lists after that revocation; nil if there is no sign of a forgery.
     package func trusted(among known: DotSet) -> DotSet? {
         let old: DotSet = known.subtracting(recent)
-        return doubted.subtracting(old).isEmpty ? nil : old
+        return disputed.subtracting(old).isEmpty ? nil : old
     }
 
     private mutating func addBatch(_ entries: DotSet, at now: UInt64) {
@@ -161,7 +163,7 @@ package struct PurgeLedger: Hashable, Sendable {
     // MARK: The stored form
 
     private static var sets: [WritableKeyPath<Self, DotSet>] {
-        [\.verified, \.withdrawn, \.claimed, \.misdated, \.doubted, \.lost]
+        [\.verified, \.withdrawn, \.claimed, \.misdated, \.disputed, \.lost]
     }
 
     package var encoded: [UInt8] {

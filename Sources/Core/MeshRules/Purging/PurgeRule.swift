@@ -36,7 +36,7 @@ package struct PurgeRule: Sendable {
 
     /// - Parameter documents: The namespace's policies, the newest first.
     package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
-        let valid: [PolicyDocument] = documents.filter { $0.stands(under: root) }
+        let valid: [PolicyDocument] = documents.filter { $0.isValid(under: root) }
         let all: [Retention] = valid.map(\.retention)
         isLog = valid.first?.policy.merge == .log
         expiredThrough = zip(valid, all.dropFirst()).compactMap { successor, replaced in

@@ -23,10 +23,10 @@ package struct ScopeLists: Sendable {
         var (listed, misdated): ([Author: SequenceSet], [Author: SequenceSet]) = ([:], [:])
         for state in states {
             guard let node = PurgeList.node(of: state.key) else { continue }
-            let list = PurgeList(uniting: state.versions.map(\.record))
+            let list = PurgeList(merging: state.versions.map(\.record))
             lists[state.key] = list
-            for (life, set) in list.logs {
-                let author = Author(node: node, life: life)
+            for (generation, set) in list.logs {
+                let author = Author(node: node, generation: generation)
                 if PurgeList.isMisdated(state.key) {
                     misdated[author] = set
                 } else {
@@ -47,12 +47,12 @@ package struct ScopeLists: Sendable {
         for (author, set) in additions {
             if let known = listed.logs[author], known.union(set) == known { continue }
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
-                grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.life)
+                grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.generation)
             }
         }
         for (author, set) in misdated.logs {
             let key: RecordKey = PurgeList.misdatedKey(of: LogName(scope: scope, author: author))
-            grown[key, default: lists[key] ?? PurgeList()].add(set, of: author.life)
+            grown[key, default: lists[key] ?? PurgeList()].add(set, of: author.generation)
         }
         return try requests(writing: grown, knownCount: knownCount)
     }
@@ -65,7 +65,7 @@ package struct ScopeLists: Sendable {
             .mapValues { _ in PurgeList() }
         for (author, set) in listed.intersection(kept).logs {
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
-                shrunk[key, default: PurgeList()].add(part, of: author.life)
+                shrunk[key, default: PurgeList()].add(part, of: author.generation)
             }
         }
         return try requests(writing: shrunk, knownCount: knownCount)

@@ -22,7 +22,7 @@ package struct TombstonePlan: PurgePlan {
 
     private let rule: PurgeRule
     private let period: Duration
-    private let lives: ScopeLives
+    private let generations: ScopeGenerations
     private let isSettled: (Author) -> Bool
     private var logs: [Author: Log] = [:]
     /// The tombstones of each deleted key, and the last sequence numbers that they may cover.
@@ -32,10 +32,12 @@ package struct TombstonePlan: PurgePlan {
 
     /// - Parameter isSettled: Whether a record of a log that is missing here was superseded.
     package init(
-        _ rule: PurgeRule, period: Duration, lives: ScopeLives,
+        _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
         isSettled: @escaping (Author) -> Bool
     ) {
-        (self.rule, self.period, self.lives, self.isSettled) = (rule, period, lives, isSettled)
+        (self.rule, self.period, self.generations, self.isSettled) = (
+            rule, period, generations, isSettled
+        )
     }
 
     /// Whether deleted keys were left for another round.
@@ -84,7 +86,7 @@ package struct TombstonePlan: PurgePlan {
         var lineages: [Author: Bool] = [:]
         for (key, (tombstones, ends)) in deleted {
             for end in ends where lineages[end.author] == nil {
-                lineages[end.author] = lives.ancestors(of: end.author).allSatisfy(isKnown)
+                lineages[end.author] = generations.ancestors(of: end.author).allSatisfy(isKnown)
             }
             guard ends.allSatisfy({ isKnown($0) && lineages[$0.author] == true }) else { continue }
             collected.insert(key)
@@ -93,7 +95,7 @@ package struct TombstonePlan: PurgePlan {
                 extra[dot.author, default: []].append(dot.sequence...dot.sequence)
             }
         }
-        for end in lineages.filter(\.value).keys.flatMap(lives.ancestors) {
+        for end in lineages.filter(\.value).keys.flatMap(generations.ancestors) {
             bounds[end.author] = max(bounds[end.author] ?? 0, end.sequence)
         }
         for (key, dot) in recent where collected.contains(key) {

@@ -8,11 +8,11 @@ extension LogHead {
     ///
     /// It stops before the first corrupt record or fork, because the consumer has not received the
     /// lost record or the other branch.
-    package var told: Checkpoint.Told? {
+    package var delivered: Checkpoint.DeliveredPrefix? {
         let first = min(firstHole ?? .max, forksAt ?? .max)
         if first <= frontier {
-            return first > 1 ? Checkpoint.Told(through: first - 1, commit: nil) : nil
+            return first > 1 ? Checkpoint.DeliveredPrefix(through: first - 1, commit: nil) : nil
         }
-        return frontier > 0 ? Checkpoint.Told(through: frontier, commit: id) : nil
+        return frontier > 0 ? Checkpoint.DeliveredPrefix(through: frontier, commit: id) : nil
     }
 }

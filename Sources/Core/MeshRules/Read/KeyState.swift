@@ -80,18 +80,18 @@ package struct KeyState: Sendable {
         shown += Self.value(of: distinct.filter { $0.merge == .counter })
         shown += Self.object(of: distinct.filter { $0.merge == .fields })
         // Fields keep the order that `object(of:)` gave them.
-        self.versions = shown.enumerated().sorted { one, other in
-            let (mine, theirs) = (one.element, other.element)
-            if mine.merge == theirs.merge, mine.merge == .fields {
-                return one.offset < other.offset
+        self.versions = shown.enumerated().sorted { lhs, rhs in
+            let (left, right) = (lhs.element, rhs.element)
+            if left.merge == right.merge, left.merge == .fields {
+                return lhs.offset < rhs.offset
             }
-            return mine.precedes(theirs)
+            return left.precedes(right)
         }.map(\.element)
     }
 
     /// The sum of a counter's cells, under the dot of the latest cell.
     private static func value(of cells: [StoredVersion]) -> [StoredVersion] {
-        guard let latest = cells.first(where: { one in cells.allSatisfy { !$0.precedes(one) } })
+        guard let latest = cells.first(where: { cell in cells.allSatisfy { !$0.precedes(cell) } })
         else { return [] }
         let sum = CounterSum(
             cells.compactMap { version in
@@ -104,8 +104,8 @@ package struct KeyState: Sendable {
     /// The merged object under the dot of its latest field, followed by the fields' siblings.
     private static func object(of parts: [StoredVersion]) -> [StoredVersion] {
         let set = FieldSet(parts.map { ($0.record, $0.dot) })
-        let shown = set.fields.values.map { parts[$0.shown] }
-        guard let latest = shown.first(where: { one in shown.allSatisfy { !$0.precedes(one) } })
+        let shown = set.fields.values.map { parts[$0.winner] }
+        guard let latest = shown.first(where: { field in shown.allSatisfy { !$0.precedes(field) } })
         else { return [] }
         // Creating the same key concurrently is not a conflict.
         let disputed = set.fields.filter { !$0.key.isEmpty }.values.flatMap(\.siblings)
@@ -128,8 +128,8 @@ package struct KeyState: Sendable {
 
     /// One record for each write: its earliest attempt, so that a delayed one hides no later value.
     private static func distinct(_ versions: [StoredVersion]) -> [StoredVersion] {
-        var first: [OneWrite: StoredVersion] = [:]
-        let writes = versions.map { OneWrite($0.record, $0.merge) }
+        var first: [IdempotentWrite: StoredVersion] = [:]
+        let writes = versions.map { IdempotentWrite($0.record, $0.merge) }
         for (write, version) in zip(writes, versions) {
             guard let write else { continue }
             // Entries of a log are shown oldest first, and everything else newest first.
@@ -150,8 +150,8 @@ package struct KeyState: Sendable {
         if version.merge == .counter || version.merge == .fields {
             return versions.first { $0.merge == version.merge } ?? version
         }
-        guard let write = OneWrite(version.record, version.merge) else { return version }
-        return versions.first { OneWrite($0.record, $0.merge) == write } ?? version
+        guard let write = IdempotentWrite(version.record, version.merge) else { return version }
+        return versions.first { IdempotentWrite($0.record, $0.merge) == write } ?? version
     }
 
     /// The receipt numbers of all attempts of a log entry, in the same order on every server.
@@ -159,15 +159,19 @@ package struct KeyState: Sendable {
         guard entry.merge == .log, let own = SerialNumber(entry.record.extensions) else {
             return []
         }
-        guard stored.count > 1, let write = OneWrite(entry.record, .log) else { return [own] }
-        let attempts: [StoredVersion] = stored.filter { OneWrite($0.record, $0.merge) == write }
+        guard stored.count > 1, let write = IdempotentWrite(entry.record, .log) else {
+            return [own]
+        }
+        let attempts: [StoredVersion] = stored.filter {
+            IdempotentWrite($0.record, $0.merge) == write
+        }
         let numbers = Set(attempts.compactMap { SerialNumber($0.record.extensions) })
         return numbers.sorted { ($0.series, $0.number) < ($1.series, $1.number) }
     }
 
     /// What the feed reports when a version becomes live. For a log, that is the entry. Otherwise
     /// it is the key's current value, even if the version that arrived is an older one.
-    package func told(for version: StoredVersion) -> StoredVersion {
+    package func feedVersion(for version: StoredVersion) -> StoredVersion {
         version.merge == .log ? shown(for: version) : versions.first ?? version
     }
 
@@ -195,7 +199,7 @@ package struct KeyState: Sendable {
     }
 
     /// Whether there are siblings for a client to resolve. Log entries never conflict.
-    package var isContested: Bool {
+    package var hasConflict: Bool {
         versions.count > 1 && versions[0].merge != .log
             && versions.contains { $0.record.kind == .put }
     }

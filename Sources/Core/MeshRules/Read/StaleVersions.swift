@@ -6,17 +6,18 @@ internal import MeshReplication
 /// Finds versions that are stored as live although another live version supersedes them.
 package enum StaleVersions {
     /// The changes that mark those versions as superseded, for all loaded keys.
-    package static func changes(for facts: Facts) -> [Change] {
-        var changes: [Change] = []
-        for (name, versions) in facts.keys {
-            var lives = ScopeLives()
-            for (owner, family) in facts.families where owner.scope == name.scope {
-                lives[node: owner.node] = family.lives
+    package static func changes(for loaded: ReadResults) -> [StoreChange] {
+        var changes: [StoreChange] = []
+        for (name, versions) in loaded.keys {
+            var generations = ScopeGenerations()
+            for (owner, family) in loaded.families where owner.scope == name.scope {
+                generations[node: owner.node] = family.generations
             }
             var live = versions
             for old in versions {
                 let winner = live.first {
-                    $0.dot != old.dot && $0.version.supersedes(old.version, lives: lives)
+                    $0.dot != old.dot
+                        && $0.version.supersedes(old.version, generations: generations)
                 }
                 guard let winner else { continue }
                 live.removeAll { $0.dot == old.dot }

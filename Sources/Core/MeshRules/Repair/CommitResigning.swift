@@ -28,17 +28,17 @@ struct CommitResigning {
     }
 
     /// What the first phase reads.
-    var needs: Needs {
-        var needs = Needs()
-        for (log, places) in lost {
-            needs.gaps[log] = places
-            needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
+    var reads: ReadSet {
+        var reads = ReadSet()
+        for (log, sequences) in lost {
+            reads.gaps[log] = sequences
+            reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
         }
-        return needs
+        return reads
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace) -> Needs? {
+    mutating func resume(in work: inout Workspace) -> ReadSet? {
         switch phase {
         case .findingGaps: return findGaps(in: work)
         case .signing(let gaps):
@@ -47,22 +47,24 @@ struct CommitResigning {
         }
     }
 
-    private mutating func findGaps(in work: Workspace) -> Needs? {
-        var needs = Needs()
+    private mutating func findGaps(in work: Workspace) -> ReadSet? {
+        var reads = ReadSet()
         var gaps: [LogName: [Gap]] = [:]
         for (log, found) in work.gaps {
-            for one in found {
-                guard let gap = Gap(one),
+            for adjacent in found {
+                guard let gap = Gap(adjacent),
                     gaps[log]?.contains(where: { $0.range == gap.range }) != true
                 else { continue }
                 gaps[log, default: []].append(gap)
-                needs.records[log, default: []].append(gap.range)
+                reads.records[log, default: []].append(gap.range)
             }
-            needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
-            if let name = BuiltIn.policyKey(of: log.scope.namespace) { needs.keys.insert(name) }
+            reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
+            if let name = SystemNamespaces.policyKey(of: log.scope.namespace) {
+                reads.keys.insert(name)
+            }
         }
         phase = .signing(gaps)
-        return gaps.isEmpty ? nil : needs
+        return gaps.isEmpty ? nil : reads
     }
 
     private func sign(_ gaps: [LogName: [Gap]], in work: inout Workspace) {
@@ -77,7 +79,7 @@ struct CommitResigning {
                     work.change(.commit(header, signature, proof, parity))
                     work.change(.filled(log, header.range))
                     work.counts.signatures += 1
-                    work.counts.signedAgain += 1
+                    work.counts.resigned += 1
                 }
             }
         }
@@ -88,9 +90,9 @@ struct CommitResigning {
         let ids = work.records(of: log, in: gap.range).map(\.held.id)
         guard ids.count == gap.range.count else { return [] }
         let known = work.policies(of: log.scope.namespace, root: context.root).map(\.id)
-        let beginnings = gap.before == nil ? beginnings(of: log, in: work) : [[]]
+        let candidateLineages = gap.before == nil ? candidateLineages(of: log, in: work) : [[]]
         for policy in [gap.after.policy] + known {
-            for inherits in beginnings {
+            for inherits in candidateLineages {
                 var search = HeaderSearch(
                     log: log, policy: policy, inherits: inherits, target: gap.after.previous,
                     mesh: context.mesh)
@@ -106,14 +108,16 @@ struct CommitResigning {
     }
 
     /// The lists of earlier writer generations that a log's lost first commit may have inherited.
-    private func beginnings(of log: LogName, in work: Workspace) -> [[Inheritance]] {
-        let family = work.family(FamilyName(scope: log.scope, node: log.author.node))
-        let life = log.author.life
+    private func candidateLineages(of log: LogName, in work: Workspace) -> [[Inheritance]] {
+        let family = work.family(LogFamilyID(scope: log.scope, node: log.author.node))
+        let generation = log.author.generation
         // A later generation of the lineage repeats the list. Without one, the lineage looks open.
         let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
-            .first { $0.contains { $0.life == life } }?.prefix { $0.life != life }
+            .first { $0.contains { $0.generation == generation } }?.prefix {
+                $0.generation != generation
+            }
         return [work.head(log).inherits, Array(repeated ?? []), []]
-            + family.openLineages(except: life).prefix(RuleLimits.sealsAtOnce)
+            + family.openLineages(except: generation).prefix(RuleLimits.summariesMax)
     }
 }
 
@@ -125,7 +129,7 @@ private struct HeaderSearch {
     let target: Digest
     let mesh: MeshID
     /// Bounds the search, because the number of divisions is exponential.
-    private var left = 256
+    private var attemptsLeft = 256
 
     init(
         log: LogName, policy: PolicyID, inherits: [Inheritance], target: Digest, mesh: MeshID
@@ -156,8 +160,8 @@ private struct HeaderSearch {
     mutating func headers(
         of ids: ArraySlice<Digest>, from first: UInt64, _ previous: Digest
     ) -> [CommitHeader]? {
-        for count in stride(from: ids.count, to: 0, by: -1) where left > 0 {
-            left -= 1
+        for count in stride(from: ids.count, to: 0, by: -1) where attemptsLeft > 0 {
+            attemptsLeft -= 1
             let header = header(of: Array(ids.prefix(count)), from: first, previous)
             let id = header.id(in: mesh)
             if count == ids.count {

@@ -14,10 +14,10 @@ package struct LeafParity: Hashable, Sendable {
     package static let groupsMax = 32
 
     /// One for each group. A commit with one record needs none, since its root is that hash.
-    private var sums: [Bytes32]
+    private var parities: [Bytes32]
 
     private init(count: Int) {
-        sums = [Bytes32](repeating: .zero, count: count < 2 ? 0 : min(count, Self.groupsMax))
+        parities = [Bytes32](repeating: .zero, count: count < 2 ? 0 : min(count, Self.groupsMax))
     }
 
     /// - Parameter ids: The hashes of the first of the commit's `count` records; may be empty.
@@ -37,19 +37,19 @@ package struct LeafParity: Hashable, Sendable {
     /// Returns nil if the length does not fit a commit of `count` records.
     package init?(stored bytes: [UInt8], count: Int) {
         self.init(count: count)
-        guard bytes.count == sums.count * 32 else { return nil }
-        for group in sums.indices {
-            guard let sum = Bytes32(bytes[group * 32..<(group + 1) * 32]) else { return nil }
-            sums[group] = sum
+        guard bytes.count == parities.count * 32 else { return nil }
+        for group in parities.indices {
+            guard let parity = Bytes32(bytes[group * 32..<(group + 1) * 32]) else { return nil }
+            parities[group] = parity
         }
     }
 
-    package var stored: [UInt8] { sums.flatMap(\.array) }
+    package var stored: [UInt8] { parities.flatMap(\.array) }
 
     /// Adds a hash to its group, or removes it again.
     mutating func toggle(_ id: Digest, at offset: Int) {
-        if sums.isEmpty { return }
-        sums[offset % sums.count] = sums[offset % sums.count] ^ id.bytes
+        if parities.isEmpty { return }
+        parities[offset % parities.count] = parities[offset % parities.count] ^ id.bytes
     }
 
     func dropping(_ dropped: [Int: Digest]) -> LeafParity {
@@ -66,8 +66,8 @@ package struct LeafParity: Hashable, Sendable {
     func ids(of offsets: [Int], known: [Int: Digest]) -> [Int: Digest] {
         let rest = dropping(known)
         var ids = known
-        for offset in offsets where known[offset] == nil && !sums.isEmpty {
-            ids[offset] = Digest(rest.sums[offset % sums.count])
+        for offset in offsets where known[offset] == nil && !parities.isEmpty {
+            ids[offset] = Digest(rest.parities[offset % parities.count])
         }
         return ids
     }

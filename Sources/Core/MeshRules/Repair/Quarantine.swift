@@ -16,27 +16,27 @@ struct Quarantine {
         var ownLostCommits: [LogName: Set<UInt64>] = [:]
     }
 
-    private let damage: Set<Damage>
+    private let corruption: Set<CorruptItem>
 
-    init(_ damage: Set<Damage>) { self.damage = damage }
+    init(_ corruption: Set<CorruptItem>) { self.corruption = corruption }
 
-    func add(to needs: inout Needs) {
-        for one in damage {
-            switch one {
+    func add(to reads: inout ReadSet) {
+        for item in corruption {
+            switch item {
             case .record(let log, let sequence):
-                needs.commits[log, default: []].append(sequence...sequence)
-            case .commit(let log, let range): needs.commits[log, default: []].append(range)
+                reads.commits[log, default: []].append(sequence...sequence)
+            case .commit(let log, let range): reads.commits[log, default: []].append(range)
             case .head(let log):
-                needs.lastCommits.insert(log)
-                needs.commits[log, default: []].append(1...1)
-                needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
+                reads.lastCommits.insert(log)
+                reads.commits[log, default: []].append(1...1)
+                reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
             case .row: break
             }
         }
     }
 
     func hitsLogHead(of author: Author) -> Bool {
-        damage.contains {
+        corruption.contains {
             if case .head(let log) = $0 { return log.author == author }
             return false
         }
@@ -44,8 +44,8 @@ struct Quarantine {
 
     func apply(in work: inout Workspace, context: RuleContext) -> Outcome {
         var outcome = Outcome()
-        work.counts.damaged += damage.count
-        for case .head(let log) in damage {
+        work.counts.corrupt += corruption.count
+        for case .head(let log) in corruption {
             guard let last = work.lastCommit(of: log) else {
                 work.change(.removeLog(log))
                 continue
@@ -53,11 +53,11 @@ struct Quarantine {
             // Rebuild the head from the last commit. Peers will report if the log went further.
             var head = work.head(log).ending(with: last.header, in: context.mesh)
             let first = work.commits(of: log, overlapping: 1...1).first?.header
-            (head.inherits, head.hasBeginning) = (first?.inherits ?? [], first != nil)
+            (head.inherits, head.hasFirstCommit) = (first?.inherits ?? [], first != nil)
             work.set(log, head, header: last.header, signature: last.signature)
         }
-        for case .row(let number) in damage { work.change(.discard(row: number)) }
-        for case .commit(let log, let range) in damage {
+        for case .row(let number) in corruption { work.change(.discard(row: number)) }
+        for case .commit(let log, let range) in corruption {
             // The commit may have been reported twice, and repaired in between.
             let held = work.commits(of: log, overlapping: range).first {
                 $0.header.first == range.lowerBound
@@ -66,47 +66,47 @@ struct Quarantine {
                 continue
             }
             work.change(.removeCommit(log, first: range.lowerBound))
-            work.change(.doubt(log, range))
+            work.change(.unproven(log, range))
             if log.author.node == context.node {
                 outcome.ownLostCommits[log, default: []].insert(range.lowerBound)
             }
         }
         var lost: [LogName: Set<UInt64>] = [:]
-        for case .record(let log, let sequence) in damage {
+        for case .record(let log, let sequence) in corruption {
             lost[log, default: []].insert(sequence)
         }
-        for (log, sequences) in lost { lose(log, sequences, in: &work, outcome: &outcome) }
+        for (log, sequences) in lost { removeRecords(log, sequences, in: &work, outcome: &outcome) }
         return outcome
     }
 
-    private func lose(
+    private func removeRecords(
         _ log: LogName, _ sequences: Set<UInt64>, in work: inout Workspace, outcome: inout Outcome
     ) {
-        var homeless = sequences
+        var orphaned = sequences
         for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
             let lost = sequences.filter(commit.header.range.contains)
-            if !lost.isEmpty { lose(lost, of: commit, in: &work, outcome: &outcome) }
-            homeless.subtract(lost)
+            if !lost.isEmpty { removeRecords(lost, of: commit, in: &work, outcome: &outcome) }
+            orphaned.subtract(lost)
         }
-        for sequence in homeless {
+        for sequence in orphaned {
             work.remove(log, sequence)
             work.change(.hole(log, sequence))
         }
-        if !homeless.isEmpty { outcome.invalidatesCursors = true }
+        if !orphaned.isEmpty { outcome.invalidatesCursors = true }
     }
 
     /// Removes corrupt records and keeps the rest of the commit provable. Live ones are refetched.
-    private func lose(
+    private func removeRecords(
         _ lost: Set<UInt64>, of commit: HeldCommit, in work: inout Workspace, outcome: inout Outcome
     ) {
         let (log, ids) = (commit.header.log, commit.ids)
         var (rows, dropped, isProofLost) = (commit.rows, [Int: Digest](), false)
         for sequence in lost.sorted() {
             let (row, offset) = (rows[sequence], commit.header.offset(of: sequence))
-            let id = ids?[offset] ?? row.flatMap { $0.isNamed ? $0.id : nil }
+            let id = ids?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
             // The record's bytes are intact. Only the key or hash stored with them is corrupt.
-            if let row, row.isWhole, row.id == id {
-                work.change(.mend(log, sequence, row.id))
+            if let row, row.isIntact, row.id == id {
+                work.change(.repair(log, sequence, row.id))
                 continue
             }
             if row != nil {
@@ -123,9 +123,9 @@ struct Quarantine {
         if isProofLost {
             // The other records stay readable until a peer sends their proof again.
             work.removeCommit(commit.header)
-            work.change(.doubt(log, commit.header.range))
+            work.change(.unproven(log, commit.header.range))
         } else if !dropped.isEmpty {
-            work.keep(
+            work.storeCommit(
                 commit.header, commit.signature, proof: commit.proof.dropping(dropped),
                 parity: commit.parity.dropping(dropped), rows: rows)
         }
@@ -144,7 +144,7 @@ extension HeldCommit {
     fileprivate var ids: [Int: Digest]? {
         if header.count == 1 { return [0: header.root] }
         // A row whose stored hash is corrupt may have intact bytes, so try with and without those.
-        return [ids { _ in true }, ids(where: \.isNamed)].lazy
+        return [ids { _ in true }, ids(where: \.isHashTrusted)].lazy
             .map { parity.ids(of: proof.presentOffsets, known: $0) }
             .first(where: leadsToRoot)
     }

@@ -16,36 +16,38 @@ struct UnprovenRewrite {
     private let absentSites: Set<String>
 
     /// Returns nil if no record lacks its proof.
-    init?(_ found: [KeptVersion], absentSites: Set<String>) {
+    init?(_ found: [ScopedVersion], absentSites: Set<String>) {
         if found.isEmpty { return nil }
         scopes = Set(found.map(\.scope))
         self.absentSites = absentSites
     }
 
     /// Reads the policies, and rereads the records, which other jobs may have superseded.
-    var needs: Needs {
-        var needs = Needs()
-        needs.unproven = Self.batchSize
-        needs.keys = Set(scopes.compactMap { BuiltIn.policyKey(of: $0.namespace) })
-        return needs
+    var reads: ReadSet {
+        var reads = ReadSet()
+        reads.unproven = Self.batchSize
+        reads.keys = Set(scopes.compactMap { SystemNamespaces.policyKey(of: $0.namespace) })
+        return reads
     }
 
     /// Removes the records that this node may write, and returns them to be written again.
     func finish(in work: inout Workspace, _ context: RuleContext) -> [Rewrite] {
         var rewrites: [Rewrite] = []
-        for one in work.unproven where scopes.contains(one.scope) && !isAwaited(one.scope) {
-            let (dot, merge) = (one.held.dot, one.held.merge)
-            let policy = work.policies(of: one.scope.namespace, root: context.root).first {
-                $0.policy.merge == merge && $0.policy.has(one.scope)
-                    && $0.policy.admits(context.certificates, to: one.scope)
+        for version in work.unproven
+        where scopes.contains(version.scope) && !isAwaited(version.scope) {
+            let (dot, merge) = (version.held.dot, version.held.merge)
+            let policy = work.policies(of: version.scope.namespace, root: context.root).first {
+                $0.policy.merge == merge && $0.policy.has(version.scope)
+                    && $0.policy.admits(context.certificates, to: version.scope)
             }
             guard let policy else { continue }
-            let log = LogName(scope: one.scope, author: dot.author)
+            let log = LogName(scope: version.scope, author: dot.author)
             work.remove(log, dot.sequence)
             work.change(.filled(log, dot.sequence...dot.sequence))
             rewrites.append(
                 Rewrite(
-                    scope: one.scope, policy: policy.id, origin: dot, record: one.held.record,
+                    scope: version.scope, policy: policy.id, origin: dot,
+                    record: version.held.record,
                     merge: merge, isUnproven: true))
         }
         return rewrites

@@ -7,28 +7,29 @@ internal import MeshReplication
 ///
 /// A log with superseded records stays, since a revocation may restore them. So does a log that is
 /// evidence of a fork or of a false summary.
-struct SpentLogRemoval {
+struct EmptyLogRemoval {
     /// Logs that were summarised or trimmed in this transaction.
     let candidates: Set<LogName>
 
-    var needs: Needs {
-        var needs = Needs()
-        needs.emptyLogs = candidates
-        needs.families = Set(candidates.map { FamilyName(scope: $0.scope, node: $0.author.node) })
-        return needs
+    var reads: ReadSet {
+        var reads = ReadSet()
+        reads.emptyLogs = candidates
+        reads.families = Set(candidates.map { LogFamilyID(scope: $0.scope, node: $0.author.node) })
+        return reads
     }
 
     /// - Parameter writer: This node in its current writer generation.
     func finish(in work: inout Workspace, writer: Author) {
         // A clone of this node may have summarised the generation in which this one still writes.
         for log in work.emptyLogs.sorted() where log.author != writer {
-            let (head, lives) = (work.head(log), work.lives(in: log.scope))
-            guard head.isWhole, lives.isSealed(log.author, through: head.provenTo),
-                head.frontier == 0 || lives[node: log.author.node].isRepeated(log.author.life)
+            let (head, generations) = (work.head(log), work.generations(in: log.scope))
+            guard head.isIntact, generations.isSummarised(log.author, through: head.provenTo),
+                head.frontier == 0
+                    || generations[node: log.author.node].hasMatchingSummary(log.author.generation)
             else { continue }
             work.change(.removePast(log, from: 1))
             work.change(.removeLog(log))
-            work.counts.logsForgotten += 1
+            work.counts.logsRemoved += 1
         }
     }
 }

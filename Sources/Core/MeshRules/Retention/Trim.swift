@@ -12,13 +12,13 @@ package enum Trim {
 
     /// How much each share has to lose for the total to fit. The largest shares lose first.
     static func excess(
-        of shares: [UndoShare: UndoUsage], room: UndoUsage
+        of shares: [UndoShare: UndoUsage], capacity: UndoUsage
     ) -> [UndoShare: UndoUsage] {
         var excess: [UndoShare: UndoUsage] = [:]
-        for (share, rows) in above(shares.mapValues(\.rows), room.rows) {
+        for (share, rows) in excessOverFairShare(shares.mapValues(\.rows), capacity.rows) {
             excess[share, default: UndoUsage()].rows = rows
         }
-        for (share, bytes) in above(shares.mapValues(\.bytes), room.bytes) {
+        for (share, bytes) in excessOverFairShare(shares.mapValues(\.bytes), capacity.bytes) {
             excess[share, default: UndoUsage()].bytes = bytes
         }
         return excess
@@ -27,9 +27,9 @@ package enum Trim {
     /// How many of each share's oldest records to read, up to `rowsMax` in total.
     static func rows(of excess: [UndoShare: UndoUsage]) -> [UndoShare: Int] {
         var (left, rows) = (rowsMax, [UndoShare: Int]())
-        let order = excess.sorted { one, other in
-            (one.value.bytes, one.value.rows, one.key.number)
-                > (other.value.bytes, other.value.rows, other.key.number)
+        let order = excess.sorted { lhs, rhs in
+            (lhs.value.bytes, lhs.value.rows, lhs.key.number)
+                > (rhs.value.bytes, rhs.value.rows, rhs.key.number)
         }
         for (share, over) in order where left > 0 {
             // It is not yet known how many records make up an excess of bytes.
@@ -49,12 +49,14 @@ package enum Trim {
     }
 
     /// Finds the highest cap under which the total fits, and returns each share's excess over it.
-    private static func above(_ amounts: [UndoShare: Int], _ room: Int) -> [UndoShare: Int] {
-        guard amounts.values.reduce(0, +) > room else { return [:] }
+    private static func excessOverFairShare(_ amounts: [UndoShare: Int], _ capacity: Int)
+        -> [UndoShare: Int]
+    {
+        guard amounts.values.reduce(0, +) > capacity else { return [:] }
         var (low, high) = (0, amounts.values.max() ?? 0)
         while low < high {
             let level = (low + high + 1) / 2
-            if amounts.values.reduce(0, { $0 + min($1, level) }) <= room {
+            if amounts.values.reduce(0, { $0 + min($1, level) }) <= capacity {
                 low = level
             } else {
                 high = level - 1

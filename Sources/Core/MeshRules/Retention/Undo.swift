@@ -15,7 +15,7 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
     /// In a system namespace, whoever superseded it.
     case mesh = 2
 
-    package var room: UndoUsage {
+    package var capacity: UndoUsage {
         switch self {
         case .others: UndoUsage(rows: 80_000, bytes: 48 << 20)
         case .own: UndoUsage(rows: 20_000, bytes: 16 << 20)
@@ -50,11 +50,11 @@ package struct UndoShare: Hashable, Sendable {
 
         mutating func share(_ scope: Scope, of old: HeldVersion, by new: Dot) -> UndoShare {
             let (author, by) = (old.dot.author.node, new.author.node)
-            let undo: UndoClass = scope.isOfMesh ? .mesh : author == by ? .own : .others
-            let isOfFiles: Bool = FilePart.isPart(old.record.key)
-            if let last, last.inputs == (undo, author, by, isOfFiles) { return last.share }
-            let share = UndoShare(undo, author: author, by: by, isOfFiles: isOfFiles)
-            last = ((undo, author, by, isOfFiles), share)
+            let undo: UndoClass = scope.isBuiltIn ? .mesh : author == by ? .own : .others
+            let isFilePart: Bool = FilePart.isPart(old.record.key)
+            if let last, last.inputs == (undo, author, by, isFilePart) { return last.share }
+            let share = UndoShare(undo, author: author, by: by, isFilePart: isFilePart)
+            last = ((undo, author, by, isFilePart), share)
             return share
         }
     }
@@ -62,9 +62,9 @@ package struct UndoShare: Hashable, Sendable {
     /// The share of the application records that a node has superseded itself.
     init(ownOf node: NodeID) { self.init(.own, author: node, by: node) }
 
-    private init(_ undo: UndoClass, author: NodeID, by: NodeID, isOfFiles: Bool = false) {
+    private init(_ undo: UndoClass, author: NodeID, by: NodeID, isFilePart: Bool = false) {
         self.undo = undo
-        let hash = Blake2b.hash(author.array + by.array + (isOfFiles ? [1] : [])).array
+        let hash = Blake2b.hash(author.array + by.array + (isFilePart ? [1] : [])).array
         pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
 
@@ -83,7 +83,7 @@ package struct UndoShare: Hashable, Sendable {
 }
 
 /// A stored record together with its scope, usually a superseded one that may be restored.
-package struct KeptVersion: Sendable {
+package struct ScopedVersion: Sendable {
     package let scope: Scope
     package let held: HeldVersion
 
@@ -96,7 +96,7 @@ package struct KeptVersion: Sendable {
 }
 
 /// The attributes of a superseded record that trimming needs.
-package struct KeptPlace: Sendable {
+package struct SupersededRow: Sendable {
     package let log: LogName
     package let sequence: UInt64
     package let id: Digest

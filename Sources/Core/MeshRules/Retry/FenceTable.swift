@@ -12,13 +12,13 @@ package import MeshReplication
 /// fence, whichever comes first.
 enum FenceTable {
     static func entryName(_ request: [UInt8], _ fingerprint: RequestFingerprint) -> String {
-        StoredAnswer.neighboursMark + "!" + Hex.encode(request + fingerprint.field.bytes)
+        IdempotencyEntry.neighbourPrefix + "!" + Hex.encode(request + fingerprint.field.bytes)
     }
 
     /// Adds what `store` reads.
-    static func addNeeds(of fence: RequestFence, to needs: inout Needs) {
-        needs.idempotency.formUnion(attemptNames(of: fence))
-        needs.idempotency.insert(entryName(fence.name, fence.fingerprint))
+    static func addReads(of fence: RequestFence, to reads: inout ReadSet) {
+        reads.idempotency.formUnion(attemptNames(of: fence))
+        reads.idempotency.insert(entryName(fence.requestID, fence.fingerprint))
     }
 
     /// - Returns: false if this server knows of an applied attempt, or may have forgotten one.
@@ -27,30 +27,36 @@ enum FenceTable {
     {
         if fence.scopes.contains(where: missing.mayAffect) { return false }
         for name in attemptNames(of: fence) {
-            guard let attempt = work.answer(name) else { continue }
+            guard let attempt = work.idempotencyEntry(name) else { continue }
             // An entry of release 0.1.0 has no fingerprint, so it may be of this request.
             if attempt.trace == nil || attempt.trace?.fingerprint == fence.fingerprint {
                 return false
             }
         }
-        let name: String = entryName(fence.name, fence.fingerprint)
-        if work.answer(name) == nil {
+        let name: String = entryName(fence.requestID, fence.fingerprint)
+        if work.idempotencyEntry(name) == nil {
             let reason = Receipt(
                 dot: nil, live: [], isNew: false, value: Int64(fence.reason.rawValue))
-            work.remember(name, StoredAnswer(request: .zero, receipts: [reason]))
+            work.storeEntry(name, IdempotencyEntry(request: .zero, receipts: [reason]))
         }
         return true
     }
 
     /// Returns nil unless the request is fenced.
-    static func reason(against request: RequestNaming, in work: Workspace) -> RequestFence.Reason? {
-        guard let value = work.answer(request.fenceName)?.receipts.first?.value else { return nil }
+    static func reason(against request: RequestIdentity, in work: Workspace) -> RequestFence.Reason?
+    {
+        guard let value = work.idempotencyEntry(request.fenceName)?.receipts.first?.value else {
+            return nil
+        }
         return RequestFence.Reason(rawValue: UInt8(clamping: value))
     }
 
     private static func attemptNames(of fence: RequestFence) -> [String] {
         fence.scopes.flatMap {
-            [RequestNaming.own(fence.name, in: $0), RequestNaming.neighbours(fence.name, in: $0)]
+            [
+                RequestIdentity.ownEntry(fence.requestID, in: $0),
+                RequestIdentity.neighbourEntry(fence.requestID, in: $0),
+            ]
         }
     }
 }
@@ -58,9 +64,9 @@ enum FenceTable {
 extension WriteRequest {
     /// Returns nil for a request without an idempotency key.
     package func fence(for reason: RequestFence.Reason) -> RequestFence? {
-        guard let naming else { return nil }
+        guard let identity else { return nil }
         return RequestFence(
-            name: naming.name, fingerprint: naming.fingerprint, reason: reason,
+            requestID: identity.name, fingerprint: identity.fingerprint, reason: reason,
             scopes: ([first] + others).map(\.scope))
     }
 }

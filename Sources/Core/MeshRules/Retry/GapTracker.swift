@@ -39,7 +39,7 @@ struct GapTracker {
             return false
         }
         if current.open(log, after: after, through: through) { work.counts.retriesUnverified += 1 }
-        work.change(.mark(HistoryGaps.mark, current.encoded))
+        work.change(.metadata(HistoryGaps.metadataKey, current.encoded))
         return true
     }
 
@@ -84,7 +84,7 @@ struct GapTracker {
         }
         work.counts.retriesUnverified += unverified
         current = remaining
-        work.change(.mark(HistoryGaps.mark, remaining.encoded))
+        work.change(.metadata(HistoryGaps.metadataKey, remaining.encoded))
         return true
     }
 }

@@ -9,7 +9,7 @@ internal import MeshReplication
 /// servers applied. A relay may lack superseded cells, and the centre never sends them.
 /// Anti-entropy covers live records only, so only the author can close a gap.
 package struct HistoryGaps: Equatable, Sendable {
-    package static let mark: String = "history-gaps"
+    package static let metadataKey: String = "history-gaps"
     static let logsMax: Int = 256
 
     private struct Gap: Equatable {

@@ -29,11 +29,11 @@ struct NeighbourRequest {
         let hasFields: Bool = admitted.merge == .fields
         var requests: [String: NeighbourRequest] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
-            guard let carried = RequestName(record.extensions) else { continue }
-            let name: String = RequestNaming.neighbours(carried.name, in: header.scope)
-            if work.answer(name) != nil { continue }
+            guard let carried = RequestInfo(record.extensions) else { continue }
+            let name: String = RequestIdentity.neighbourEntry(carried.id, in: header.scope)
+            if work.idempotencyEntry(name) != nil { continue }
             // Only a fingerprint identifies a request for fields. The records show just the result.
-            let trace: RequestTrace? = traces[carried.name]
+            let trace: RequestTrace? = traces[carried.id]
             if hasFields, trace == nil { continue }
             requests[
                 name,
@@ -42,13 +42,13 @@ struct NeighbourRequest {
             ].add(record, carried, at: Dot(author: header.author, sequence: sequence))
         }
         for (name, request) in requests.sorted(by: { $0.key < $1.key }) {
-            if let entry = request.entry { work.remember(name, entry) }
+            if let entry = request.entry { work.storeEntry(name, entry) }
         }
     }
 
     /// Whether a stored entry describes the same writes as a part of a client's request.
     static func matches(
-        _ entry: StoredAnswer, _ part: RequestPart, fingerprint: RequestFingerprint
+        _ entry: IdempotencyEntry, _ part: RequestPart, fingerprint: RequestFingerprint
     ) -> Bool {
         var contentHashes: [Int: Digest] = [:]
         for (index, receipt) in entry.receipts.enumerated() where receipt.dot != nil {
@@ -68,7 +68,7 @@ struct NeighbourRequest {
         self.hasFields = hasFields
     }
 
-    private mutating func add(_ record: Record, _ carried: RequestName, at dot: Dot) {
+    private mutating func add(_ record: Record, _ carried: RequestInfo, at dot: Dot) {
         let earlier: Receipt? = receipts[carried.index]
         guard carried.count == writeCount, earlier == nil || hasFields else { return }
         receipts[carried.index] = Receipt(
@@ -81,13 +81,13 @@ struct NeighbourRequest {
     }
 
     /// Nil if too few of the writes are known.
-    private var entry: StoredAnswer? {
+    private var entry: IdempotencyEntry? {
         guard writeCount <= Self.smallWriteCount || receipts.count * Self.scopesMax >= writeCount
         else { return nil }
         let unknown = Receipt(dot: nil, live: [], isNew: false)
-        return StoredAnswer(
+        return IdempotencyEntry(
             request: hasFields ? Self.unknownContent : Self.hash(contentHashes),
-            receipts: (0..<writeCount).map { receipts[$0]?.kept ?? unknown }, trace: trace)
+            receipts: (0..<writeCount).map { receipts[$0]?.compacted ?? unknown }, trace: trace)
     }
 
     private static func hash(

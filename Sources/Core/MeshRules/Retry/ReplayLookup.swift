@@ -21,10 +21,11 @@ struct ReplayLookup {
 
     /// The receipts that this server returned before, unless a rebuild has lost the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
-        guard let naming = part.naming, let stored = work.answer(part.entries.own) else {
+        guard let identity = part.identity, let stored = work.idempotencyEntry(part.entries.own)
+        else {
             return nil
         }
-        guard stored.request == naming.hash else { throw .idempotencyMismatch }
+        guard stored.request == identity.hash else { throw .idempotencyMismatch }
         let isLost: Bool = zip(part.writes, stored.receipts).contains { write, receipt in
             guard let dot = receipt.dot, missing.includes(dot, in: part.scope) else { return false }
             return !work.live(write.key, in: part.scope).contains { $0.dot == dot }
@@ -48,8 +49,9 @@ struct ReplayLookup {
     /// Refuses a request that this server has promised never to apply. If some server has applied
     /// it, then not all servers made that promise, and it is void.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
-        guard let naming = parts.first?.naming,
-            let reason = FenceTable.reason(against: naming, in: work), !wasApplied(parts, in: work)
+        guard let identity = parts.first?.identity,
+            let reason = FenceTable.reason(against: identity, in: work),
+            !wasApplied(parts, in: work)
         else { return }
         throw .fenced(reason)
     }
@@ -77,8 +79,8 @@ struct ReplayLookup {
     /// Whether any write of a request is known to be applied. Its server applied them all.
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
-            guard let naming = part.naming else { return false }
-            if work.answer(part.entries.own)?.request == naming.hash { return true }
+            guard let identity = part.identity else { return false }
+            if work.idempotencyEntry(part.entries.own)?.request == identity.hash { return true }
             if recordedReceipts(for: part, in: work) != nil { return true }
             for index in part.writes.indices {
                 guard let increment = part.increment(at: index) else { continue }
@@ -92,23 +94,23 @@ struct ReplayLookup {
 
     /// Whether a neighbour has applied a different request under the same idempotency key.
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
-        guard let naming = part.naming,
-            let stored = work.answer(part.entries.neighbours),
+        guard let identity = part.identity,
+            let stored = work.idempotencyEntry(part.entries.neighbours),
             let trace = stored.trace
         else { return false }
-        return trace.fingerprint != naming.fingerprint
+        return trace.fingerprint != identity.fingerprint
             && !isRevoked(stored, of: part.scope, in: work)
     }
 
     /// The receipt for a log entry that this same request wrote. A rebuild can save the entry and
     /// lose the stored receipt, and the retry must not be refused because its key exists.
     func receiptForEntry(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
-        guard let naming = part.naming else { return nil }
+        guard let identity = part.identity else { return nil }
         let write: Write = part.writes[index]
         let live: [HeldVersion] = work.live(write.key, in: part.scope)
         for version in live {
             let record: Record = version.record
-            guard let carried = RequestName(record.extensions), carried.name == naming.name,
+            guard let carried = RequestInfo(record.extensions), carried.id == identity.name,
                 carried.index == part.start + index, record.kind == write.kind,
                 record.contentType == write.contentType, record.body == write.body
             else { continue }
@@ -120,10 +122,10 @@ struct ReplayLookup {
     }
 
     private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
-        guard let naming = part.naming,
-            let stored = work.answer(part.entries.neighbours),
+        guard let identity = part.identity,
+            let stored = work.idempotencyEntry(part.entries.neighbours),
             stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
-            NeighbourRequest.matches(stored, part, fingerprint: naming.fingerprint)
+            NeighbourRequest.matches(stored, part, fingerprint: identity.fingerprint)
         else { return nil }
         return zip(part.writes, stored.receipts[part.start...]).map { write, receipt in
             guard write.series != nil, receipt.number == nil else { return receipt }
@@ -182,7 +184,7 @@ struct ReplayLookup {
     func isCounted(
         _ increment: NamedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
-        let entries: [StoredAnswer] = entries(for: increment, in: work)
+        let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         if Self.dot(counting: increment.value, among: counter.active, entries: entries) != nil {
             return true
         }
@@ -195,17 +197,17 @@ struct ReplayLookup {
     /// - Returns: Nil if the increment is new, or a revocation has removed it.
     func receipt(for increment: NamedIncrement, in work: Workspace) -> Receipt? {
         let live: [HeldVersion] = work.live(increment.counter)
-        let entries: [StoredAnswer] = entries(for: increment, in: work)
+        let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         return Self.dot(counting: increment.value, among: live, entries: entries).map {
             Self.receipt(forCellAt: $0, among: live)
         }
     }
 
     private static func dot(
-        counting increment: Increment, among live: [HeldVersion], entries: [StoredAnswer]
+        counting increment: Increment, among live: [HeldVersion], entries: [IdempotencyEntry]
     ) -> Dot? {
-        live.first { $0.cell?.names(increment) ?? false }?.dot
-            ?? entries.first { $0.request == IncrementMemory.hash(increment) }?.receipts.first?.dot
+        live.first { $0.cell?.lists(increment) ?? false }?.dot
+            ?? entries.first { $0.request == IncrementEntries.hash(increment) }?.receipts.first?.dot
     }
 
     private static func receipt(forCellAt dot: Dot, among live: [HeldVersion]) -> Receipt {
@@ -213,26 +215,26 @@ struct ReplayLookup {
     }
 
     /// The stored entries under an increment's name, except those of revoked or lost increments.
-    private func entries(for increment: NamedIncrement, in work: Workspace) -> [StoredAnswer] {
+    private func entries(for increment: NamedIncrement, in work: Workspace) -> [IdempotencyEntry] {
         let (scope, key) = (increment.counter.scope, increment.counter.key)
         let names: [String] = [increment.entries.own, increment.entries.neighbours]
-        return names.compactMap { work.answer($0) }.filter { entry in
+        return names.compactMap { work.idempotencyEntry($0) }.filter { entry in
             !isRevoked(entry, of: scope, in: work)
                 && (!mayBeLost(entry, of: scope)
-                    || IncrementMemory.isCounted(entry, among: work.live(key, in: scope)))
+                    || IncrementEntries.isCounted(entry, among: work.live(key, in: scope)))
         }
     }
 
     // MARK: Entries whose records are gone
 
-    private func isRevoked(_ entry: StoredAnswer, of scope: Scope, in work: Workspace) -> Bool {
+    private func isRevoked(_ entry: IdempotencyEntry, of scope: Scope, in work: Workspace) -> Bool {
         entry.receipts.contains { receipt in
             guard let dot = receipt.dot else { return false }
             return dot.sequence > work.revoked.end(of: dot.author, in: scope) ?? .max
         }
     }
 
-    private func mayBeLost(_ entry: StoredAnswer, of scope: Scope) -> Bool {
+    private func mayBeLost(_ entry: IdempotencyEntry, of scope: Scope) -> Bool {
         entry.receipts.lazy.compactMap(\.dot).contains { missing.includes($0, in: scope) }
     }
 }

@@ -6,7 +6,7 @@ internal import MeshReplication
 
 /// Identifies a request across retries: its idempotency key in the form that records carry, and a
 /// hash of its content. The static functions build the names of idempotency entries.
-final class RequestNaming: Sendable {
+final class RequestIdentity: Sendable {
     let name: [UInt8]
     let hash: Digest
     let fingerprint: RequestFingerprint
@@ -16,7 +16,7 @@ final class RequestNaming: Sendable {
     let fenceName: String
 
     init(_ idempotency: (name: String, request: Digest)) {
-        name = RequestName.name(of: idempotency.name)
+        name = RequestInfo.id(of: idempotency.name)
         hash = idempotency.request
         fingerprint = RequestFingerprint(of: hash)
         fingerprintField = fingerprint.field
@@ -24,22 +24,22 @@ final class RequestNaming: Sendable {
     }
 
     /// The entry of a request that this server applied.
-    static func own(_ name: [UInt8], in scope: Scope) -> String {
+    static func ownEntry(_ name: [UInt8], in scope: Scope) -> String {
         Hex.encode(name) + " " + scope.description
     }
 
     /// The entry of a request that a neighbour's records show.
-    static func neighbours(_ name: [UInt8], in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + own(name, in: scope)
+    static func neighbourEntry(_ name: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + ownEntry(name, in: scope)
     }
 
     /// The entry of a request that several servers have applied.
-    static func attempts(_ name: [UInt8], in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + "=" + own(name, in: scope)
+    static func attemptsEntry(_ name: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + "=" + ownEntry(name, in: scope)
     }
 }
 
-extension StoredAnswer {
+extension IdempotencyEntry {
     /// Represents a counter's key in an entry's name. It is a hash, since entries outlive erasures.
     package static func nameSuffix(forKey key: [UInt8]) -> String {
         "#" + Hex.encode(Blake2b.hash(key).array.prefix(16))
@@ -48,14 +48,14 @@ extension StoredAnswer {
 
 /// Builds and reads the idempotency entries of single increments. A *cell* is the record in which
 /// one node totals its increments of a counter, by writer generation.
-enum IncrementMemory {
+enum IncrementEntries {
     /// The entry of an increment that a neighbour's cell has listed.
-    static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
+    static func neighbourEntry(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(name, of: key, in: scope).neighbours
     }
 
     /// The entry of an increment that this server applied.
-    static func own(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
+    static func ownEntry(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(name, of: key, in: scope).own
     }
 
@@ -66,13 +66,13 @@ enum IncrementMemory {
         stem.reserveCapacity(112)
         stem += " "
         stem += scope.description
-        stem += StoredAnswer.nameSuffix(forKey: key.utf8)
-        return ("+" + stem, StoredAnswer.neighboursMark + stem)
+        stem += IdempotencyEntry.nameSuffix(forKey: key.utf8)
+        return ("+" + stem, IdempotencyEntry.neighbourPrefix + stem)
     }
 
     static func hash(_ increment: Increment) -> Digest {
         var writer = WireWriter(reserving: 20)
-        writer.u64(increment.name)
+        writer.u64(increment.id)
         writer.signed(increment.amount)
         return Blake2b.hash(writer.bytes)
     }
@@ -82,16 +82,16 @@ enum IncrementMemory {
     /// - Parameter count: For an increment of this server, how many its generation had applied.
     static func entry(
         _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
-    ) -> StoredAnswer {
+    ) -> IdempotencyEntry {
         let receipt = Receipt(
             dot: dot, live: count == nil ? [dot] : [], isNew: false,
             value: count.map { Int64(clamping: $0) })
-        return StoredAnswer(request: hash(increment), receipts: [receipt], trace: trace)
+        return IdempotencyEntry(request: hash(increment), receipts: [receipt], trace: trace)
     }
 
     /// Whether a live cell counts an entry's increment. A rebuild can save the entry and lose the
     /// cell. For an older entry without a count, the generation only has to be present.
-    static func isCounted(_ entry: StoredAnswer, among versions: [HeldVersion]) -> Bool {
+    static func isCounted(_ entry: IdempotencyEntry, among versions: [HeldVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false
         }
@@ -102,7 +102,9 @@ enum IncrementMemory {
     static func count(of author: Author, among versions: [HeldVersion]) -> UInt64 {
         var count: UInt64 = 0
         for version in versions where version.dot.author.node == author.node {
-            count = max(count, version.cell?.entries.last { $0.life == author.life }?.count ?? 0)
+            count = max(
+                count, version.cell?.entries.last { $0.generation == author.generation }?.count ?? 0
+            )
         }
         return count
     }
@@ -113,14 +115,14 @@ enum IncrementMemory {
     }
 
     /// The entry after this server has cancelled its copy: it gains a receipt without a dot.
-    static func cancelled(_ entry: StoredAnswer, at stamp: HybridTime) -> StoredAnswer {
-        StoredAnswer(
+    static func cancelled(_ entry: IdempotencyEntry, at stamp: HybridTime) -> IdempotencyEntry {
+        IdempotencyEntry(
             request: entry.request,
             receipts: entry.receipts + [Receipt(dot: nil, live: [], isNew: false)],
             trace: entry.trace.map {
-                RequestTrace(fingerprint: $0.fingerprint, origin: stamp, marks: [])
+                RequestTrace(fingerprint: $0.fingerprint, origin: stamp, anchors: [])
             })
     }
 
-    static func isCancelled(_ entry: StoredAnswer) -> Bool { entry.receipts.count > 1 }
+    static func isCancelled(_ entry: IdempotencyEntry) -> Bool { entry.receipts.count > 1 }
 }

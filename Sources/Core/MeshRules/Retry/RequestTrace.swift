@@ -6,30 +6,30 @@ package import MeshReplication
 /// What a server stores about a request to recognise and order its attempts. An *attempt* is one
 /// server's application of the request, of which there can be several if the client fails over.
 package struct RequestTrace: Hashable, Sendable {
-    package static let marksMax = 16
+    package static let anchorsMax = 16
 
     package let fingerprint: RequestFingerprint
     /// The timestamp of the earliest known attempt.
     package let origin: HybridTime
     /// Dots that follow an attempt: a write that has seen one is later than the request. The first
     /// is where the earliest attempt began. Empty for logs and counters, which need no order.
-    package let marks: [Dot]
+    package let anchors: [Dot]
 
-    package init(fingerprint: RequestFingerprint, origin: HybridTime, marks: [Dot]) {
+    package init(fingerprint: RequestFingerprint, origin: HybridTime, anchors: [Dot]) {
         self.fingerprint = fingerprint
         self.origin = origin
-        self.marks = marks
+        self.anchors = anchors
     }
 
     /// The author of the earliest known attempt.
-    var author: Author? { marks.first?.author }
+    var author: Author? { anchors.first?.author }
 
     /// Combines two traces of one request.
     func merging(_ other: RequestTrace) -> RequestTrace {
         let (earlier, later) = other.origin < origin ? (other, self) : (self, other)
-        let all = earlier.marks + later.marks.filter { !earlier.marks.contains($0) }
+        let all = earlier.anchors + later.anchors.filter { !earlier.anchors.contains($0) }
         return RequestTrace(
             fingerprint: fingerprint, origin: earlier.origin,
-            marks: Array(all.prefix(Self.marksMax)))
+            anchors: Array(all.prefix(Self.anchorsMax)))
     }
 }

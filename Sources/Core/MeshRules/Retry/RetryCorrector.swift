@@ -31,7 +31,7 @@ struct RetryCorrector {
         work.counts.retriesUnverified += unverified
         for name in repair.attempts.keys.sorted() {
             let trace: RequestTrace? = repair.trace(name, work)
-            work.remember(name, StoredAnswer(request: .zero, receipts: [], trace: trace))
+            work.storeEntry(name, IdempotencyEntry(request: .zero, receipts: [], trace: trace))
         }
         let admission = WriteAdmission(context)
         let names: Set<KeyName> = repair.keys.union(repair.counters)
@@ -47,7 +47,8 @@ struct RetryCorrector {
                 continue
             }
             let plan = VersionRepair(
-                versions: repair.versions(of: name, work), lives: work.lives(in: name.scope),
+                versions: repair.versions(of: name, work),
+                generations: work.generations(in: name.scope),
                 node: context.node, wall: wallMilliseconds)
             for correction in plan.corrections where correction.merge == policy.policy.merge {
                 reassert(
@@ -76,9 +77,10 @@ struct RetryCorrector {
         // A record supersedes all that its generation wrote before. A true sibling must survive.
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
-        let lives: ScopeLives = writer.lives(of: scope, in: work)
+        let generations: ScopeGenerations = writer.generations(of: scope, in: work)
         let isSafe: Bool = work.live(record.key, in: scope).allSatisfy {
-            correction.supersedes.contains($0.dot) || !version.supersedes($0.version, lives: lives)
+            correction.supersedes.contains($0.dot)
+                || !version.supersedes($0.version, generations: generations)
                 || ($0.record.part != record.part && $0.dot.author.node == context.node)
         }
         guard isSafe else { return }
@@ -107,9 +109,9 @@ struct RetryCorrector {
                 record, at: dot, merge: .counter, to: scope, in: &work, followUps: &followUps)
         }
         for increment in plan.cancelled {
-            let name: String = IncrementMemory.own(increment.name, of: counter.key, in: scope)
-            guard let entry = work.answer(name) else { continue }
-            work.remember(name, IncrementMemory.cancelled(entry, at: writer.author.stamp))
+            let name: String = IncrementEntries.ownEntry(increment.id, of: counter.key, in: scope)
+            guard let entry = work.idempotencyEntry(name) else { continue }
+            work.storeEntry(name, IncrementEntries.cancelled(entry, at: writer.author.stamp))
         }
         work.counts.retriesReconciled += plan.cancelled.count
         work.counts.retriesUnverified += plan.failures

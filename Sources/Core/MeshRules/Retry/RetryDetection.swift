@@ -25,20 +25,20 @@ struct RetryDetection {
         var traces: [[UInt8]: RequestTrace] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
             guard let fingerprint = RequestFingerprint(record.extensions),
-                let request = RequestName(record.extensions), traces[request.name] == nil
+                let request = RequestInfo(record.extensions), traces[request.id] == nil
             else { continue }
             let first =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
             // An attempt need not write every field, so a later write may not name its records.
-            let marks =
+            let anchors =
                 switch admitted.merge {
                 case .register: [first]
                 case .fields: [first, next]
                 case .log, .counter: [Dot]()
                 }
-            traces[request.name] = RequestTrace(
-                fingerprint: fingerprint, origin: record.stamp, marks: marks)
+            traces[request.id] = RequestTrace(
+                fingerprint: fingerprint, origin: record.stamp, anchors: anchors)
         }
         return traces
     }
@@ -52,21 +52,21 @@ struct RetryDetection {
         var repeated: Set<[UInt8]> = []
         for (request, trace) in traces {
             let known = [
-                RequestNaming.own(request, in: header.scope),
-                RequestNaming.neighbours(request, in: header.scope),
-            ].compactMap { work.answer($0)?.trace }
+                RequestIdentity.ownEntry(request, in: header.scope),
+                RequestIdentity.neighbourEntry(request, in: header.scope),
+            ].compactMap { work.idempotencyEntry($0)?.trace }
             if known.isEmpty, isForgotten(trace.origin) { unverified += 1 }
             let others = known.filter {
                 $0.fingerprint == trace.fingerprint && $0.author != trace.author
             }
             if others.isEmpty { continue }
-            let name = RequestNaming.attempts(request, in: header.scope)
+            let name = RequestIdentity.attemptsEntry(request, in: header.scope)
             let earlier = repair.attempts[name].map { [$0] } ?? []
             repair.attempts[name] = (others + earlier).reduce(trace) { $1.merging($0) }
             repeated.insert(request)
         }
         for record in admitted.records where !repeated.isEmpty {
-            guard let request = RequestName(record.extensions), repeated.contains(request.name)
+            guard let request = RequestInfo(record.extensions), repeated.contains(request.id)
             else { continue }
             repair.keys.insert(KeyName(scope: header.scope, key: record.key))
         }
@@ -93,25 +93,25 @@ struct RetryDetection {
             let live = work.live(name)
             let before = previous[name.key] ?? live.filter { $0.dot.author.node == node }
             let cells = before.compactMap(\.cell)
-            let known = Set(cells.flatMap(\.entries).flatMap(\.named))
+            let known = Set(cells.flatMap(\.entries).flatMap(\.listed))
             let claims = RetryRepair.Claim.all(of: cell, by: node) { !known.contains($0) }
             new += claims.map { (name.key, $0.increment, held.dot) }
             previous[name.key] =
-                before.filter { $0.cell.map { !cell.counts($0) } ?? false } + [held]
+                before.filter { $0.cell.map { !cell.includes($0) } ?? false } + [held]
             let own = live.filter { $0.dot.author.node == next.author.node }
             guard node != next.author.node, !own.isEmpty else { continue }
             if isForgotten(held.record.stamp) { unverified += claims.count }
-            let listed = Set(cell.entries.flatMap(\.named))
-            let dropped = cells.filter(cell.counts).flatMap { old in
+            let listed = Set(cell.entries.flatMap(\.listed))
+            let dropped = cells.filter(cell.includes).flatMap { old in
                 RetryRepair.Claim.all(of: old, by: node) { increment in
                     !listed.contains(increment)
-                        && own.contains { $0.cell?.names(increment) ?? false }
+                        && own.contains { $0.cell?.lists(increment) ?? false }
                 }
             }
             repair.claims[name, default: []] += claims + dropped
             // A rebuild may have lost the entries of increments that this node still lists.
             let isShared = claims.contains { claim in
-                own.contains { $0.cell?.names(claim.increment) ?? false }
+                own.contains { $0.cell?.lists(claim.increment) ?? false }
             }
             if isShared || !dropped.isEmpty { repair.counters.insert(name) }
             let since = before.map(\.record.stamp).max() ?? HybridTime(0)
@@ -133,10 +133,10 @@ struct RetryDetection {
         for record in admitted.records {
             guard let cell = CounterCell(record) else { continue }
             for held in work.live(KeyName(scope: header.scope, key: record.key)) {
-                guard held.dot.author.node == node, let old = held.cell, cell.counts(old),
+                guard held.dot.author.node == node, let old = held.cell, cell.includes(old),
                     old.cancellations != cell.cancellations
                 else { continue }
-                for increment in old.entries.flatMap(\.named) where !cell.names(increment) {
+                for increment in old.entries.flatMap(\.listed) where !cell.lists(increment) {
                     settled.append((record.key, increment, held.dot))
                 }
             }
@@ -146,6 +146,7 @@ struct RetryDetection {
 
     /// Whether this node has dropped entries of its own requests from after a timestamp.
     private func isForgotten(_ stamp: HybridTime) -> Bool {
-        header.author.node != next.author.node && work.forgottenBefore.map { stamp < $0 } ?? false
+        header.author.node != next.author.node
+            && work.entriesEvictedBefore.map { stamp < $0 } ?? false
     }
 }

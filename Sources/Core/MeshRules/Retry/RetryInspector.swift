@@ -24,17 +24,17 @@ struct RetryInspector {
 
     /// Examines a commit before its records are merged.
     func inspect(
-        _ admitted: AdmittedCommit, isOfNeighbour: Bool, in work: inout Workspace,
+        _ admitted: AdmittedCommit, isFromNeighbour: Bool, in work: inout Workspace,
         retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
-        guard isOfNeighbour, !scope.isOfMesh else { return }
+        guard isFromNeighbour, !scope.isBuiltIn else { return }
         guard
             admitted.merge == .counter
-                || admitted.records.contains(where: { $0.extensions[RequestName.tag] != nil })
+                || admitted.records.contains(where: { $0.extensions[RequestInfo.tag] != nil })
         else { return }
         // A variable that held a `RetryDetection` would make the next change copy the workspace.
         let next: Dot = author.dotAfterHead(of: scope, in: work)
@@ -58,17 +58,17 @@ struct RetryInspector {
             .findIncrements(after: &cells, for: &retries)
         let settled = RetryDetection(admitted: admitted, work: work, next: next).settledIncrements
         for (key, increment, dot) in settled {
-            work.remember(
-                IncrementMemory.own(increment.name, of: key, in: scope),
-                IncrementMemory.cancelled(
-                    IncrementMemory.entry(increment, at: dot), at: author.stamp))
+            work.storeEntry(
+                IncrementEntries.ownEntry(increment.id, of: key, in: scope),
+                IncrementEntries.cancelled(
+                    IncrementEntries.entry(increment, at: dot), at: author.stamp))
         }
         work.counts.retriesUnverified += found.unverified
         // A cell lists an increment only for a while, and a retry can come later.
         for (key, increment, dot) in found.new {
-            work.remember(
-                IncrementMemory.name(increment.name, of: key, in: scope),
-                IncrementMemory.entry(increment, at: dot))
+            work.storeEntry(
+                IncrementEntries.neighbourEntry(increment.id, of: key, in: scope),
+                IncrementEntries.entry(increment, at: dot))
         }
     }
 }

@@ -48,76 +48,76 @@ struct RetryRepair {
     var counters: Set<KeyName> = []
     var gaps: [Gap] = []
 
-    private var needs = Needs()
+    private var reads = ReadSet()
     private var rounds = 0
 
     var isIdle: Bool { keys.isEmpty && claims.isEmpty && counters.isEmpty && gaps.isEmpty }
 
     /// The next query, given the response to the last; nil when everything is loaded.
-    mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> Needs? {
+    mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> ReadSet? {
         let before = size
         if rounds == 0 {
-            needs.idempotency = Set(attempts.keys)
-            if !gaps.isEmpty { needs.oldest[UndoShare(ownOf: context.node)] = 1 }
+            reads.idempotency = Set(attempts.keys)
+            if !gaps.isEmpty { reads.oldest[UndoShare(ownOf: context.node)] = 1 }
         }
         for (name, list) in claims {
             let names = list.map {
-                IncrementMemory.own($0.increment.name, of: name.key, in: name.scope)
+                IncrementEntries.ownEntry($0.increment.id, of: name.key, in: name.scope)
             }
             // Most claims are to increments that this node never took, and need no further query.
-            if names.contains(where: { work.answer($0) != nil }) { counters.insert(name) }
-            needs.idempotency.formUnion(names)
+            if names.contains(where: { work.idempotencyEntry($0) != nil }) { counters.insert(name) }
+            reads.idempotency.formUnion(names)
         }
-        for name in keys where needs.keys.contains(name) { follow(name, work) }
-        for name in counters where needs.keys.contains(name) {
+        for name in keys where reads.keys.contains(name) { follow(name, work) }
+        for name in counters where reads.keys.contains(name) {
             for claim in currentClaims(to: name, work, context.node) {
-                needs.certificates.insert(claim.node)
-                needs.idempotency.insert(
-                    IncrementMemory.own(claim.increment.name, of: name.key, in: name.scope))
+                reads.certificates.insert(claim.node)
+                reads.idempotency.insert(
+                    IncrementEntries.ownEntry(claim.increment.id, of: name.key, in: name.scope))
             }
         }
         for name in keys.union(counters) {
-            needs.keys.insert(name)
-            needs.families.insert(FamilyName(scope: name.scope, node: context.node))
-            if let policy = BuiltIn.policyKey(of: name.scope.namespace) {
-                needs.keys.insert(policy)
+            reads.keys.insert(name)
+            reads.families.insert(LogFamilyID(scope: name.scope, node: context.node))
+            if let policy = SystemNamespaces.policyKey(of: name.scope.namespace) {
+                reads.keys.insert(policy)
             }
         }
         rounds += 1
-        return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? needs : nil
+        return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? reads : nil
     }
 
     /// Grows whenever the query does.
     private var size: [UInt64] {
         let sets = [
-            needs.keys.count, needs.idempotency.count, needs.families.count,
-            needs.certificates.count,
+            reads.keys.count, reads.idempotency.count, reads.families.count,
+            reads.certificates.count,
         ]
         return sets.map { UInt64($0) }
-            + needs.undo.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
+            + reads.undo.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
     }
 
     /// Adds the attempts of each loaded version, and what the copies among them superseded.
     private mutating func follow(_ name: KeyName, _ work: Workspace) {
         for version in versions(of: name, work) {
             let (dot, record) = (version.held.dot, version.held.record)
-            if let request = RequestName(record.extensions) {
-                needs.idempotency.insert(RequestNaming.attempts(request.name, in: name.scope))
+            if let request = RequestInfo(record.extensions) {
+                reads.idempotency.insert(RequestIdentity.attemptsEntry(request.id, in: name.scope))
             }
             for seen in record.context.dots + [dot] {
-                needs.families.insert(FamilyName(scope: name.scope, node: seen.author.node))
+                reads.families.insert(LogFamilyID(scope: name.scope, node: seen.author.node))
             }
             guard version.isCopy else { continue }
             let log = LogName(scope: name.scope, author: dot.author)
-            let range = needs.undo[log] ?? dot.sequence...dot.sequence
-            needs.undo[log] =
+            let range = reads.undo[log] ?? dot.sequence...dot.sequence
+            reads.undo[log] =
                 min(range.lowerBound, dot.sequence)...max(range.upperBound, dot.sequence)
         }
     }
 
     /// The stored attempts of a request together with those found in this transaction.
     func trace(_ name: String, _ work: Workspace) -> RequestTrace? {
-        guard let stored = work.answer(name)?.trace else { return attempts[name] }
+        guard let stored = work.idempotencyEntry(name)?.trace else { return attempts[name] }
         guard let found = attempts[name], found.fingerprint == stored.fingerprint else {
             return stored
         }
@@ -126,9 +126,9 @@ struct RetryRepair {
 
     func versions(of name: KeyName, _ work: Workspace) -> [TracedVersion] {
         func traced(_ held: HeldVersion, isLive: Bool) -> TracedVersion {
-            let request = RequestName(held.record.extensions)
+            let request = RequestInfo(held.record.extensions)
             let attempts = request.flatMap {
-                trace(RequestNaming.attempts($0.name, in: name.scope), work)
+                trace(RequestIdentity.attemptsEntry($0.id, in: name.scope), work)
             }
             return TracedVersion(held, isLive: isLive, attempts: attempts)
         }
@@ -146,7 +146,7 @@ struct RetryRepair {
         let live = work.live(name).sorted { $0.dot < $1.dot }
         let own = Set(
             live.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
-                .flatMap(\.named))
+                .flatMap(\.listed))
         return live.filter { $0.dot.author.node < node }.flatMap { version in
             version.cell.map {
                 Claim.all(of: $0, by: version.dot.author.node, where: own.contains)
@@ -162,7 +162,7 @@ struct RetryRepair {
             context.isNeighbour($0.node, in: work)
         }
         return ((claims[name] ?? []) + current).compactMap { claim in
-            life(counting: claim.increment, of: name, work, context.node).map {
+            generation(counting: claim.increment, of: name, work, context.node).map {
                 DuplicateIncrements.Duplicate(
                     claim.increment, in: $0, rival: claim.node, witness: claim.witness)
             }
@@ -170,28 +170,28 @@ struct RetryRepair {
     }
 
     /// This node's generation that counts an increment; nil if none does, or it is cancelled.
-    private func life(
+    private func generation(
         counting increment: Increment, of name: KeyName, _ work: Workspace, _ node: NodeID
-    ) -> Life? {
+    ) -> WriterGeneration? {
         let live = work.live(name)
-        let entry = IncrementMemory.own(increment.name, of: name.key, in: name.scope)
-        guard let stored = work.answer(entry) else {
+        let entry = IncrementEntries.ownEntry(increment.id, of: name.key, in: name.scope)
+        guard let stored = work.idempotencyEntry(entry) else {
             // Entries are not replicated, but cells are, and a cancellation unlists the increment.
-            return IncrementMemory.states(of: node, among: live)
-                .first { $0.named.contains(increment) }?.life
+            return IncrementEntries.states(of: node, among: live)
+                .first { $0.listed.contains(increment) }?.generation
         }
-        guard stored.request == IncrementMemory.hash(increment),
-            !IncrementMemory.isCancelled(stored), IncrementMemory.isCounted(stored, among: live)
+        guard stored.request == IncrementEntries.hash(increment),
+            !IncrementEntries.isCancelled(stored), IncrementEntries.isCounted(stored, among: live)
         else { return nil }
-        return stored.receipts.first?.dot?.author.life
+        return stored.receipts.first?.dot?.author.generation
     }
 
     /// How many increments in gaps neither side can check. The neighbour checks them against this
     /// node's superseded cells, unless those have been dropped too.
     func unverifiedCount(_ work: Workspace) -> Int {
         guard let oldest = work.oldest.first, let usage = work.undoUsage[.own] else { return 0 }
-        let room = UndoClass.own.room
-        guard usage.rows >= room.rows * 9 / 10 || usage.bytes >= room.bytes * 9 / 10 else {
+        let capacity = UndoClass.own.capacity
+        guard usage.rows >= capacity.rows * 9 / 10 || usage.bytes >= capacity.bytes * 9 / 10 else {
             return 0
         }
         return gaps.filter { $0.since < oldest.stamp }.reduce(0) { $0 + $1.count }

@@ -19,7 +19,7 @@ struct TracedVersion {
         self.attempts = attempts?.fingerprint == fingerprint ? attempts : nil
         reassertion = Reassertion(held.record.extensions)
         request = fingerprint.flatMap { fingerprint in
-            RequestName(held.record.extensions).map { [$0.name, fingerprint.field.bytes] }
+            RequestInfo(held.record.extensions).map { [$0.id, fingerprint.field.bytes] }
         }
     }
 
@@ -59,7 +59,7 @@ struct VersionRepair {
 
     /// The live versions, and the superseded ones that copies among them have replaced.
     let versions: [TracedVersion]
-    let lives: ScopeLives
+    let generations: ScopeGenerations
     let node: NodeID
     /// Milliseconds since 1970.
     let wall: UInt64
@@ -91,10 +91,10 @@ struct VersionRepair {
         // A reassertion's context covers more than its client had seen. It stands in only when the
         // original is no longer retained.
         let seen = (original(of: version) ?? version.held).record.context
-        let marks =
-            (copy.attempts?.marks ?? []) + (copy.reassertion.map { [$0.original.dot] } ?? [])
-        let follows = marks.contains {
-            lives.isBehind($0, version.write.dot) || seen.covers($0, lives: lives)
+        let anchors =
+            (copy.attempts?.anchors ?? []) + (copy.reassertion.map { [$0.original.dot] } ?? [])
+        let follows = anchors.contains {
+            generations.precedes($0, version.write.dot) || seen.covers($0, generations: generations)
         }
         guard follows else { return false }
         // A late attempt may have seen writes that its client made afterwards.
@@ -132,7 +132,7 @@ struct VersionRepair {
     private func displacers(of version: TracedVersion) -> [TracedVersion] {
         var stale: [TracedVersion] = []
         for other in versions
-        where other.held.version.supersedes(version.held.version, lives: lives) {
+        where other.held.version.supersedes(version.held.version, generations: generations) {
             if other.isSameWrite(as: version) { return [] }
             if outranks(version, other) || isDelayed(other, past: version) {
                 stale.append(other)
@@ -171,10 +171,10 @@ struct VersionRepair {
         of version: TracedVersion, kind: Record.Kind, part: [UInt8], body: [UInt8],
         over stale: [TracedVersion]
     ) -> Correction? {
-        let depth = stale.compactMap(\.reassertion?.generation).max() ?? 0
-        guard depth < Reassertion.generationMax else { return nil }
-        let mark = Reassertion(
-            of: version.write, generation: depth + 1,
+        let depth = stale.compactMap(\.reassertion?.depth).max() ?? 0
+        guard depth < Reassertion.depthMax else { return nil }
+        let reassertion = Reassertion(
+            of: version.write, depth: depth + 1,
             overruling: stale.prefix(Reassertion.overruledMax).map(\.write))
         let source = version.held.record
         let isRepeat = part == source.part
@@ -183,8 +183,10 @@ struct VersionRepair {
         let context = Context(replaced.flatMap { $0.record.context.dots + [$0.dot] })
         let record = Record(
             kind: kind, stamp: source.stamp, key: source.key, part: part,
-            context: context.cut(keeping: dots), contentType: isRepeat ? source.contentType : "",
-            body: body, extensions: (isRepeat ? source.extensions : .none).setting(mark.field))
+            context: context.truncated(keeping: dots),
+            contentType: isRepeat ? source.contentType : "",
+            body: body,
+            extensions: (isRepeat ? source.extensions : .none).setting(reassertion.field))
         let copies = versions.filter { $0.isSameWrite(as: version) }.map(\.held.dot)
         return Correction(
             record: record, merge: version.held.merge, supersedes: dots.union(copies),

@@ -8,10 +8,10 @@ package import MeshTrust
 /// Plans the cutoff of one log for a revocation: the sequence number up to which it stays valid.
 ///
 /// The store adds the log's commits in order until `isDecided`, and then calls `cutoff`.
-package struct CutPlan {
+package struct CutoffPlan {
     private let log: LogName
     private let frontier: UInt64
-    private let family: Family
+    private let family: LogFamily
     private let since: UInt64?
     private var through: UInt64
     private var holdsRecords = false
@@ -20,7 +20,7 @@ package struct CutPlan {
     ///
     /// - Parameter since: Milliseconds since 1970. The first commit with a record from this time or
     ///   later is revoked, with all that follow it.
-    package init?(of log: LogName, frontier: UInt64, family: Family, since: UInt64?) {
+    package init?(of log: LogName, frontier: UInt64, family: LogFamily, since: UInt64?) {
         if DocumentAdmission.appliesTo(log.scope) { return nil }
         (self.log, self.frontier, self.family, self.since) = (log, frontier, family, since)
         through = frontier
@@ -44,24 +44,29 @@ package struct CutPlan {
     }
 
     /// The cutoff and its inventory (lists of the valid commits); nil if the log is not needed.
-    package func cut(
-        of held: HeldHeaders, damage: Set<Damage>, in mesh: MeshID
-    ) -> (cut: Revocation.Cut, lists: [[UInt8]])? {
-        let life = log.author.life
-        guard holdsRecords || family.isReliedOn(life, isByTime: since != nil) else { return nil }
-        let lists = isComplete(held.chain, damage) ? lists(of: held, in: mesh) : []
+    package func cutoff(
+        of held: HeldHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
+    ) -> (cut: Revocation.Cutoff, lists: [[UInt8]])? {
+        let generation = log.author.generation
+        guard holdsRecords || family.isReliedOn(generation, isByTime: since != nil) else {
+            return nil
+        }
+        let lists = isComplete(held.chain, corruption) ? lists(of: held, in: mesh) : []
         let names = lists.map(Inventory.name)
-        return (Revocation.Cut(scope: log.scope, life: life, through: through, lists: names), lists)
+        return (
+            Revocation.Cutoff(
+                scope: log.scope, generation: generation, through: through, lists: names), lists
+        )
     }
 
     /// Whether this server knows all valid commits. It may not if data is corrupt, or if revoked
     /// records may have superseded commits that therefore never arrived.
-    private func isComplete(_ chain: [CommitHeader], _ damage: Set<Damage>) -> Bool {
-        guard let head = family.heads[log.author.life], head.firstHole == nil,
-            chain.first?.first == 1, !damage.contains(where: { $0.log == nil || $0.log == log })
+    private func isComplete(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
+        guard let head = family.heads[log.author.generation], head.firstHole == nil,
+            chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
         else { return false }
-        let hasGap = zip(chain, chain.dropFirst()).contains { one, next in
-            one.last < through && next.first > one.last + 2
+        let hasGap = zip(chain, chain.dropFirst()).contains { header, next in
+            header.last < through && next.first > header.last + 2
         }
         return through == frontier || !hasGap
     }
@@ -69,13 +74,13 @@ package struct CutPlan {
     /// Includes commits that are known only as the predecessor of a stored one, since another
     /// server may hold them. The evidence of forks is included too.
     private func lists(of held: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
-        var standing: [Digest] = []
+        var valid: [Digest] = []
         for header in held.chain + held.evidence.map(\.header) {
-            if header.first <= through + 1, header.first > 1 { standing.append(header.previous) }
-            if header.last <= through { standing.append(header.id(in: mesh)) }
+            if header.first <= through + 1, header.first > 1 { valid.append(header.previous) }
+            if header.last <= through { valid.append(header.id(in: mesh)) }
         }
         var seen: Set<Digest> = []
-        return Inventory.lists(of: standing.filter { seen.insert($0).inserted })
+        return Inventory.lists(of: valid.filter { seen.insert($0).inserted })
     }
 }
 
@@ -93,14 +98,14 @@ package struct HeldHeaders {
     fileprivate var chain: [CommitHeader] { commits + [end].compactMap(\.self) }
 
     /// The headers that a revocation's inventory omits; nil if there are none.
-    package func strays(by inventory: Inventory, in mesh: MeshID) -> Strays? {
-        func isStray(_ header: CommitHeader) -> Bool {
+    package func unlisted(by inventory: Inventory, in mesh: MeshID) -> UnlistedCommits? {
+        func isUnlisted(_ header: CommitHeader) -> Bool {
             !DocumentAdmission.appliesTo(header.scope) && !inventory.lists(header.id(in: mesh))
         }
-        let listed = evidence.filter { !isStray($0.header) }
-        guard chain.contains(where: isStray) || listed.count < evidence.count else { return nil }
-        return Strays(
-            commits: commits.filter(isStray), end: end.flatMap { isStray($0) ? $0 : nil },
+        let listed = evidence.filter { !isUnlisted($0.header) }
+        guard chain.contains(where: isUnlisted) || listed.count < evidence.count else { return nil }
+        return UnlistedCommits(
+            commits: commits.filter(isUnlisted), end: end.flatMap { isUnlisted($0) ? $0 : nil },
             evidence: listed.count == evidence.count ? nil : listed)
     }
 }

@@ -12,10 +12,10 @@ struct Restoration {
         /// Waits for the records that the removed ones had superseded.
         case collecting
         /// Waits for the live versions of their keys.
-        case merging([KeptVersion])
+        case merging([ScopedVersion])
     }
 
-    private struct KeyPlace: Hashable {
+    private struct ScopedDot: Hashable {
         let scope: Scope
         let dot: Dot
     }
@@ -25,38 +25,38 @@ struct Restoration {
     private let context: RuleContext
     private var phase = Phase.collecting
     /// What the first phase reads.
-    let needs: Needs
+    let reads: ReadSet
 
     /// - Parameters:
     ///   - truncated: Logs whose heads move back to their last remaining commit.
     ///   - rewrites: Records that the transaction writes again next. The last phase also reads
     ///     their keys, which saves a round trip.
     init(
-        removed: [LogName: ClosedRange<UInt64>], disowned: Set<FamilyName>,
+        removed: [LogName: ClosedRange<UInt64>], changedLineages: Set<LogFamilyID>,
         truncated: Set<LogName>, rewrites: [Rewrite], context: RuleContext
     ) {
-        var needs = Needs()
-        needs.undo = removed
-        needs.kept = disowned
-        needs.lastCommits = truncated
-        needs.families = Set(truncated.map { FamilyName(scope: $0.scope, node: $0.author.node) })
-        self.needs = needs
+        var reads = ReadSet()
+        reads.undo = removed
+        reads.superseded = changedLineages
+        reads.lastCommits = truncated
+        reads.families = Set(truncated.map { LogFamilyID(scope: $0.scope, node: $0.author.node) })
+        self.reads = reads
         self.truncated = truncated
         self.rewrites = rewrites
         self.context = context
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace) -> Needs? {
+    mutating func resume(in work: inout Workspace) -> ReadSet? {
         switch phase {
         case .collecting: return collect(in: &work)
-        case .merging(let kept):
-            merge(kept, in: &work)
+        case .merging(let candidates):
+            merge(candidates, in: &work)
             return nil
         }
     }
 
-    private mutating func collect(in work: inout Workspace) -> Needs? {
+    private mutating func collect(in work: inout Workspace) -> ReadSet? {
         for log in truncated.sorted() {
             if let last = work.lastCommit(of: log) {
                 let head = work.head(log).ending(with: last.header, in: context.mesh)
@@ -65,55 +65,57 @@ struct Restoration {
                 work.change(.removeLog(log))
             }
         }
-        var seen: Set<KeyPlace> = []
-        let kept = (Array(work.undo.values) + work.kept.values).flatMap(\.self).filter {
-            seen.insert(KeyPlace(scope: $0.scope, dot: $0.held.dot)).inserted
+        var seen: Set<ScopedDot> = []
+        let candidates = (Array(work.undo.values) + work.superseded.values).flatMap(\.self).filter {
+            seen.insert(ScopedDot(scope: $0.scope, dot: $0.held.dot)).inserted
         }
-        var needs = Needs()
-        for one in kept { needs.add(keyOf: one) }
-        for one in rewrites {
-            needs.keys.insert(KeyName(scope: one.scope, key: one.record.key))
-            for node in [context.node, one.origin.author.node] {
-                needs.families.insert(FamilyName(scope: one.scope, node: node))
+        var reads = ReadSet()
+        for item in candidates { reads.add(keyOf: item) }
+        for item in rewrites {
+            reads.keys.insert(KeyName(scope: item.scope, key: item.record.key))
+            for node in [context.node, item.origin.author.node] {
+                reads.families.insert(LogFamilyID(scope: item.scope, node: node))
             }
         }
-        phase = .merging(kept)
-        return kept.isEmpty && rewrites.isEmpty ? nil : needs
+        phase = .merging(candidates)
+        return candidates.isEmpty && rewrites.isEmpty ? nil : reads
     }
 
     /// Each record becomes live again, or is found to be superseded by another one too.
-    private func merge(_ kept: [KeptVersion], in work: inout Workspace) {
-        for one in kept.sorted(by: { ($0.scope, $0.held.dot) < ($1.scope, $1.held.dot) }) {
-            if work.restore(one) { work.counts.recordsRestored += 1 }
+    private func merge(_ candidates: [ScopedVersion], in work: inout Workspace) {
+        for item in candidates.sorted(by: { ($0.scope, $0.held.dot) < ($1.scope, $1.held.dot) }) {
+            if work.restore(item) { work.counts.recordsRestored += 1 }
         }
     }
 }
 
-extension Needs {
+extension ReadSet {
     /// Asks for what `Workspace.restore` reads.
-    mutating func add(keyOf kept: KeptVersion) {
-        keys.insert(KeyName(scope: kept.scope, key: kept.held.record.key))
-        for dot in kept.held.record.context.dots + [kept.held.dot] {
-            families.insert(FamilyName(scope: kept.scope, node: dot.author.node))
+    mutating func add(keyOf version: ScopedVersion) {
+        keys.insert(KeyName(scope: version.scope, key: version.held.record.key))
+        for dot in version.held.record.context.dots + [version.held.dot] {
+            families.insert(LogFamilyID(scope: version.scope, node: dot.author.node))
         }
     }
 }
 
 extension Workspace {
     /// Makes a superseded record live again. Returns false if another one supersedes it too.
-    mutating func restore(_ kept: KeptVersion) -> Bool {
-        let live = live(KeyName(scope: kept.scope, key: kept.held.record.key))
-        let lives = lives(in: kept.scope)
-        switch Merge.integrate(kept.held.version, into: live.map(\.version), lives: lives) {
+    mutating func restore(_ candidate: ScopedVersion) -> Bool {
+        let live = live(KeyName(scope: candidate.scope, key: candidate.held.record.key))
+        let generations = generations(in: candidate.scope)
+        switch Merge.integrate(
+            candidate.held.version, into: live.map(\.version), generations: generations)
+        {
         case .superseded(let winner):
-            let undo = UndoShare(kept.scope, of: kept.held, by: winner)
-            change(.rekey(kept.log, kept.held.dot.sequence, by: winner, undo))
+            let undo = UndoShare(candidate.scope, of: candidate.held, by: winner)
+            change(.setSuccessor(candidate.log, candidate.held.dot.sequence, by: winner, undo))
             return false
-        case .lives(let superseded):
+        case .live(let superseded):
             for old in live where superseded.contains(old.dot) {
-                supersede(old, in: kept.scope, by: kept.held.dot)
+                supersede(old, in: candidate.scope, by: candidate.held.dot)
             }
-            revive(kept)
+            revive(candidate)
             return true
         }
     }

@@ -9,27 +9,27 @@ internal import MeshTrust
 ///
 /// `Restoration` runs only after all of them are gone, so the order of nodes and logs is
 /// irrelevant.
-struct RevocationCut {
+struct RevocationCleanup {
     private enum Phase {
         /// Waits for the logs of the revoked nodes.
-        case findingCuts
+        case findingCutoffs
         /// Waits for the commits that straddle the new ends of the logs.
         case truncating([LogName: UInt64])
         case archiving(DiscardScan)
     }
 
     private let retired: Set<NodeID>
-    private var phase = Phase.findingCuts
+    private var phase = Phase.findingCutoffs
     /// These wait until their records are archived.
-    private var removals: [Change] = []
+    private var removals: [StoreChange] = []
     /// What the first phase reads.
-    let needs: Needs
+    let reads: ReadSet
     /// The ranges that were removed.
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
     /// The logs whose heads must move back.
     private(set) var truncatedLogs: Set<LogName> = []
     /// Nodes that lost the first commit of a log, and with it what that generation inherited.
-    private(set) var disowned: Set<FamilyName> = []
+    private(set) var changedLineages: Set<LogFamilyID> = []
 
     /// Returns nil if there is nothing to do.
     ///
@@ -38,24 +38,24 @@ struct RevocationCut {
     ///   - inventoried: Logs of revoked nodes whose inventories have just arrived.
     init?(_ revocations: [Revocation], retired: Set<NodeID>, inventoried: Set<LogName>) {
         if revocations.isEmpty, retired.isEmpty, inventoried.isEmpty { return nil }
-        var needs = Needs()
-        needs.logsOf = retired.union(revocations.map(\.node))
-        needs.strays = inventoried
+        var reads = ReadSet()
+        reads.logsOf = retired.union(revocations.map(\.node))
+        reads.unlisted = inventoried
         for revocation in revocations {
-            for cut in revocation.cuts where !cut.lists.isEmpty {
-                let author = Author(node: revocation.node, life: cut.life)
-                needs.strays.insert(LogName(scope: cut.scope, author: author))
+            for cutoff in revocation.cutoffs where !cutoff.lists.isEmpty {
+                let author = Author(node: revocation.node, generation: cutoff.generation)
+                reads.unlisted.insert(LogName(scope: cutoff.scope, author: author))
             }
         }
-        self.needs = needs
+        self.reads = reads
         self.retired = retired
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(_ context: RuleContext, in work: inout Workspace) -> Needs? {
+    mutating func resume(_ context: RuleContext, in work: inout Workspace) -> ReadSet? {
         var scan: DiscardScan
         switch phase {
-        case .findingCuts: return findCuts(in: &work)
+        case .findingCutoffs: return findCutoffs(in: &work)
         case .truncating(let ends):
             truncate(ends, in: &work)
             scan = DiscardScan(removed)
@@ -64,12 +64,12 @@ struct RevocationCut {
             scan.resume(context, in: &work)
         }
         phase = .archiving(scan)
-        if let needs = scan.needs { return needs }
+        if let reads = scan.reads { return reads }
         for removal in removals { work.change(removal) }
         return nil
     }
 
-    private mutating func findCuts(in work: inout Workspace) -> Needs {
+    private mutating func findCutoffs(in work: inout Workspace) -> ReadSet {
         var ends: [LogName: UInt64] = [:]
         for logs in work.logsOf.values {
             // Signed documents survive a revocation. A retired node's log is removed even so,
@@ -81,24 +81,25 @@ struct RevocationCut {
                 }
             }
         }
-        for (log, strays) in work.strays { remove(strays, of: log, &ends, in: &work) }
-        var needs = Needs()
-        for (log, end) in ends { needs.commits[log] = [(end + 1)...(end + 1)] }
+        for (log, unlisted) in work.unlisted { remove(unlisted, of: log, &ends, in: &work) }
+        var reads = ReadSet()
+        for (log, end) in ends { reads.commits[log] = [(end + 1)...(end + 1)] }
         phase = .truncating(ends)
-        return needs
+        return reads
     }
 
     /// Removes commits that the inventory omits, since they may be signed with a stolen key.
     private mutating func remove(
-        _ strays: Strays, of log: LogName, _ ends: inout [LogName: UInt64], in work: inout Workspace
+        _ unlisted: UnlistedCommits, of log: LogName, _ ends: inout [LogName: UInt64],
+        in work: inout Workspace
     ) {
-        if let evidence = strays.evidence {
+        if let evidence = unlisted.evidence {
             work.change(.forgetEvidence(log))
             if !evidence.isEmpty { work.change(.evidence(log, evidence)) }
         }
         // The log must end with a valid commit.
-        if let end = strays.end { ends[log] = min(end.first - 1, ends[log] ?? .max) }
-        for header in strays.commits where header.last <= ends[log] ?? .max {
+        if let end = unlisted.end { ends[log] = min(end.first - 1, ends[log] ?? .max) }
+        for header in unlisted.commits where header.last <= ends[log] ?? .max {
             // Peers accept no log without its first commit, so the entire log is refetched.
             if header.first == 1 { return ends[log] = 0 }
             removals += header.range.map { .remove(log, $0) }
@@ -114,7 +115,7 @@ struct RevocationCut {
             let first = min(end + 1, straddling?.header.first ?? .max)
             removals.append(.removePast(log, from: first))
             if first == 1 {
-                disowned.insert(FamilyName(scope: log.scope, node: log.author.node))
+                changedLineages.insert(LogFamilyID(scope: log.scope, node: log.author.node))
             }
             removed.append((log, first...Dot.sequenceMax))
         }

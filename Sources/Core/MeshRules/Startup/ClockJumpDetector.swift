@@ -6,14 +6,14 @@
 /// therefore reuse sequence numbers. But its clock jumps from the snapshot's time to the present.
 /// After a jump the node begins a new writer generation with new logs, as it does on a restored
 /// disk. A pause or a clock adjustment is a false alarm, which only costs an extra log.
-package struct Pulse: Sendable {
+package struct ClockJumpDetector: Sendable {
     /// A larger difference between two ticks, in either direction, counts as a jump.
     package static let millisecondsMax: UInt64 = 2000
 
     private enum Phase {
         case steady
         /// The next transaction has to end the generation.
-        case skipped
+        case jumped
         /// A transaction is ending the generation. If it fails, the next one has to.
         case ending
     }
@@ -25,16 +25,16 @@ package struct Pulse: Sendable {
     package init() {}
 
     /// Whether the clock has jumped during the current generation.
-    package var hasSkipped: Bool { phase != .steady }
+    package var hasClockJumped: Bool { phase != .steady }
 
     /// Takes the time in milliseconds since 1970, and returns whether it jumped since the last
     /// tick.
-    package mutating func beat(at wall: UInt64) -> Bool {
+    package mutating func tick(at wall: UInt64) -> Bool {
         defer { last = wall }
         guard let last, max(wall, last) - min(wall, last) > Self.millisecondsMax else {
             return false
         }
-        phase = .skipped
+        phase = .jumped
         return true
     }
 
@@ -44,22 +44,22 @@ package struct Pulse: Sendable {
     package mutating func observe(machineGeneration next: UInt64?) -> Bool {
         defer { machineGeneration = next ?? machineGeneration }
         guard let next, let machineGeneration, next != machineGeneration else { return false }
-        phase = .skipped
+        phase = .jumped
         return true
     }
 
     /// Returns whether the transaction has to end the generation. It checks the clock itself,
     /// because it may run before the first tick after a jump.
     package mutating func beginTransaction(at wall: UInt64) -> Bool {
-        if last != nil { _ = beat(at: wall) }
-        if hasSkipped { phase = .ending }
-        return hasSkipped
+        if last != nil { _ = tick(at: wall) }
+        if hasClockJumped { phase = .ending }
+        return hasClockJumped
     }
 
     /// Notes that a transaction has begun a new generation. A jump during it stays pending.
     ///
     /// - Returns: Whether the last generation ended because of a jump.
-    package mutating func endLife() -> Bool {
+    package mutating func endGeneration() -> Bool {
         guard phase == .ending else { return false }
         phase = .steady
         return true

@@ -5,7 +5,7 @@ package import MeshCore
 /// The state that a node's previous process left in its store.
 package struct StoredStart: Sendable {
     package let node: NodeID
-    package let life: Life
+    package let generation: WriterGeneration
     /// Distinguishes the node's processes in the membership protocol.
     package let incarnation: Incarnation
     package let epoch: [UInt8]
@@ -15,11 +15,12 @@ package struct StoredStart: Sendable {
     package let written: UInt64
 
     package init(
-        node: NodeID, life: Life, incarnation: Incarnation, epoch: [UInt8], position: FeedPosition,
+        node: NodeID, generation: WriterGeneration, incarnation: Incarnation, epoch: [UInt8],
+        position: FeedPosition,
         written: UInt64
     ) {
         self.node = node
-        self.life = life
+        self.generation = generation
         self.incarnation = incarnation
         self.epoch = epoch
         self.position = position
@@ -46,7 +47,7 @@ package struct StartMark: Hashable, Sendable {
     /// Matches no store.
     package static let none = StartMark(epoch: [], position: .beginning, written: 0)
 
-    fileprivate func fits(_ stored: StoredStart) -> Bool {
+    fileprivate func matches(_ stored: StoredStart) -> Bool {
         !epoch.isEmpty && stored.epoch == epoch && stored.position >= position
             && stored.written >= written
     }
@@ -55,7 +56,7 @@ package struct StartMark: Hashable, Sendable {
 /// The writer generation, incarnation and feed epoch with which a new process starts.
 package struct StartDecision: Hashable, Sendable {
     package let node: NodeID
-    package let life: Life
+    package let generation: WriterGeneration
     package let written: UInt64
     package let incarnation: Incarnation
     package let epoch: [UInt8]
@@ -77,25 +78,25 @@ package struct StartDecision: Hashable, Sendable {
     ) {
         self.node = node
         if let memory {
-            (life, written) = (memory.life, memory.written)
+            (generation, written) = (memory.generation, memory.written)
             (incarnation, epoch) = (memory.incarnation, memory.epoch)
             return
         }
         var reader = WireReader(random)
-        let next = Life(drawn: (try? reader.u64()) ?? 0)
-        let last = stored.flatMap { mark?.fits($0) == true ? $0 : nil }
-        (life, written) = (last?.life ?? next, last?.written ?? 0)
+        let next = WriterGeneration(random: (try? reader.u64()) ?? 0)
+        let last = stored.flatMap { mark?.matches($0) == true ? $0 : nil }
+        (generation, written) = (last?.generation ?? next, last?.written ?? 0)
         epoch = (try? reader.take(8)) ?? []
-        let chance = (try? reader.u32()) ?? 0
-        incarnation = Self.following(stored?.incarnation, wall: wall, chance: chance)
+        let nonce = (try? reader.u32()) ?? 0
+        incarnation = Self.nextIncarnation(stored?.incarnation, wall: wall, nonce: nonce)
     }
 
     /// A node that lost its store does not know how often it has started, so it uses the clock's
     /// seconds, which exceed any such count. If the clock is wrong, peers report the higher number.
-    private static func following(
-        _ last: Incarnation?, wall: UInt64, chance: UInt32
+    private static func nextIncarnation(
+        _ last: Incarnation?, wall: UInt64, nonce: UInt32
     ) -> Incarnation {
         let next = last.map { $0.start == .max ? .max : $0.start + 1 } ?? 1
-        return Incarnation(start: max(next, UInt32(clamping: wall / 1000)), random: chance)
+        return Incarnation(start: max(next, UInt32(clamping: wall / 1000)), random: nonce)
     }
 }

@@ -21,13 +21,13 @@ struct CellWriter {
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
     ) -> CounterCell {
-        let view: CounterView = work.counter(counter, writer: author.life, adding: increment)
-        var cell: CounterCell = .grown(
+        let view: CounterView = work.counter(counter, writer: author.generation, adding: increment)
+        var cell: CounterCell = .incremented(
             by: increment, of: author, beside: view.active.writtenCells,
             isComplete: !missing.mayAffect(counter.scope))
         if increment.amount <= 0, succession.count > 0 {
             let rights = CounterRights(view.cells, succession: succession)
-            cell.claim(rights.inherited(by: author.node), in: author.life)
+            cell.claim(rights.inherited(by: author.node), in: author.generation)
         }
         return cell
     }
@@ -60,7 +60,7 @@ struct CellWriter {
                 && !live.contains { version in
                     version.dot.author.node == node
                         && version.cell?.entries.contains {
-                            $0.life == entry.life && $0.shared == entry.shared
+                            $0.generation == entry.generation && $0.shared == entry.shared
                         } == true
                 }
         }
@@ -75,7 +75,7 @@ extension [HeldVersion] {
         compactMap { version in version.cell.map { (version.dot.author.node, $0) } }
     }
 
-    var writtenCells: [CounterCell.Written] {
-        compactMap { version in version.cell.map { CounterCell.Written(version.dot.author, $0) } }
+    var writtenCells: [CounterCell.Authored] {
+        compactMap { version in version.cell.map { CounterCell.Authored(version.dot.author, $0) } }
     }
 }

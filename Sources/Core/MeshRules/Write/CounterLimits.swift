@@ -18,9 +18,9 @@ struct CounterLimits {
     }
 
     static func check(amount: Int64) throws(WriteRefusal) {
-        let most: Int64 = CounterSpecification.amountMax
-        guard amount != 0, (-most...most).contains(amount) else {
-            throw .amount("an increment must be a non-zero integer from -\(most) to \(most)")
+        let limit: Int64 = CounterSpecification.amountMax
+        guard amount != 0, (-limit...limit).contains(amount) else {
+            throw .amount("an increment must be a non-zero integer from -\(limit) to \(limit)")
         }
     }
 
@@ -41,11 +41,11 @@ struct CounterLimits {
         // Bounded: both are below 2^53.
         let wanted: Int64 = -amount - planned.added.amount
         guard own < wanted else { return }
-        let ownName = CounterCell.Transfer.name(of: author.node)
+        let ownName = CounterCell.Transfer.shortID(of: author.node)
         let lacking: Int64 = min(wanted - own, CounterSpecification.amountMax)
         // If the whole counter is too low, no peer is asked for rights that it could still use.
         let holders: [CounterRights.Holder] =
-            value < wanted ? [] : rights.holders.filter { $0.name != ownName }
+            value < wanted ? [] : rights.holders.filter { $0.shortID != ownName }
         throw .floor(
             FloorShortage(
                 lacking: RightsMessage(name.scope, name.key, amount: lacking), value: value,
@@ -56,11 +56,11 @@ struct CounterLimits {
     func add(
         _ amount: Int64, to planned: inout PlannedKey, named key: RecordKey, view: CounterView
     ) throws(WriteRefusal) {
-        let most: Int64 = CounterSpecification.amountMax
-        let range: ClosedRange<Int64> = -most...most
+        let limit: Int64 = CounterSpecification.amountMax
+        let range: ClosedRange<Int64> = -limit...limit
         let value: Int64 = view.value
-        let own: [CounterCell.Entry] = IncrementMemory.states(of: author.node, among: view.active)
-            .filter { $0.life == author.life }
+        let own: [CounterCell.Entry] = IncrementEntries.states(of: author.node, among: view.active)
+            .filter { $0.generation == author.generation }
         // Bounded: the value, each total, the amount and what was added are below 2^53.
         let added: Int64 = planned.added.amount + amount
         let totals: [Int64] = own.map { $0.total + added } + [added]
@@ -69,7 +69,7 @@ struct CounterLimits {
         guard totals.allSatisfy(range.contains),
             range.contains(after) || after.magnitude < before.magnitude,
             own.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(planned.added.count) })
-        else { throw .counterFull("'\(key)' would exceed the counter limit of \(most)") }
+        else { throw .counterFull("'\(key)' would exceed the counter limit of \(limit)") }
         // With more, the cell would no longer list the first of them when the request is retried.
         guard planned.added.count < CounterSpecification.recentMax else {
             throw .limit(

@@ -14,7 +14,10 @@ struct CounterView {
     /// Cells with the same value and rights as all live ones.
     let cells: [(node: NodeID, cell: CounterCell)]
 
-    init(_ live: [HeldVersion], summary: CounterSummary?, writer: Life, adding: Increment?) {
+    init(
+        _ live: [HeldVersion], summary: CounterSummary?, writer: WriterGeneration,
+        adding: Increment?
+    ) {
         guard let summary, !summary.settled.contains(writer),
             adding.map({ summary.settled.contains($0) }) != true,
             let rest = summary.unsettled(of: live)
@@ -34,7 +37,7 @@ final class CounterSummary: Sendable {
     private let sources: [Dot: Digest]
     private let versionCount: Int
 
-    init(of live: [HeldVersion], writer: Life) {
+    init(of live: [HeldVersion], writer: WriterGeneration) {
         let versions: [HeldVersion] = live.filter { $0.cell != nil }
         settled = SettledCells(among: versions.cellsByNode, writer: writer)
         sources = settled.indices.reduce(into: [:]) { $0[versions[$1].dot] = versions[$1].id }

@@ -11,11 +11,11 @@ struct FieldDraft {
     /// The JSON value of each field, by name.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
     /// The fields that have siblings.
-    private var disputed: Set<[UInt8]> = []
+    private var conflicting: Set<[UInt8]> = []
     /// For each part with live versions, an upper bound of the dots in its next version vector.
-    private var places: [[UInt8]: Int] = [:]
+    private var contextSizes: [[UInt8]: Int] = [:]
     /// Whether a marker keeps the object in existence even without fields.
-    private var isMarked = false
+    private var hasMarker = false
     /// Nil if the object is permanent.
     private var lifetime: Lifetime?
     /// Whether any value has a lifetime, even if a concurrent write made the object permanent.
@@ -25,12 +25,12 @@ struct FieldDraft {
         let own = versions.filter { $0.merge == .fields }
         let set = FieldSet(own.map { ($0.record, $0.dot) })
         values.reserveCapacity(own.count)
-        places.reserveCapacity(own.count)
+        contextSizes.reserveCapacity(own.count)
         for (name, field) in set.fields {
-            if !field.siblings.isEmpty { disputed.insert(name) }
-            let shown: HeldVersion = own[field.shown]
+            if !field.siblings.isEmpty { conflicting.insert(name) }
+            let shown: HeldVersion = own[field.winner]
             if !name.isEmpty, shown.record.kind == .put { values[name] = shown.record.body }
-            if name.isEmpty { isMarked = shown.record.kind == .put }
+            if name.isEmpty { hasMarker = shown.record.kind == .put }
         }
         if own.contains(where: { $0.record.lifetime != nil }) {
             lifetime = KeyLifetime(own.map { StoredVersion($0, at: .beginning) })?.last
@@ -38,18 +38,18 @@ struct FieldDraft {
                 lifetime != nil
                 || own.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
             // An object that becomes empty needs a new marker, or the old lifetime would apply.
-            if !values.isEmpty { isMarked = false }
+            if !values.isEmpty { hasMarker = false }
         }
         for version in own {
-            places[version.record.part, default: 0] += 1 + version.record.context.dots.count
+            contextSizes[version.record.part, default: 0] += 1 + version.record.context.dots.count
         }
     }
 
-    var holdsValue: Bool { isMarked || !values.isEmpty }
+    var holdsValue: Bool { hasMarker || !values.isEmpty }
 
     /// A record for the whole object supersedes all parts, so its bound is their sum.
-    func places(of part: [UInt8]) -> Int {
-        part.isEmpty ? places.values.reduce(0, +) : places[part] ?? 0
+    func contextSize(of part: [UInt8]) -> Int {
+        part.isEmpty ? contextSizes.values.reduce(0, +) : contextSizes[part] ?? 0
     }
 
     /// The size of the object as JSON.
@@ -67,19 +67,19 @@ struct FieldDraft {
         guard next != nil || hasLifetimes else {
             return try change(key, to: body, isPatch: isPatch)
         }
-        let isKept: Bool = wanted == nil && next != nil
-        if !isKept { isMarked = false }
+        let keepsLifetime: Bool = wanted == nil && next != nil
+        if !keepsLifetime { hasMarker = false }
         var writes: [PartialWrite] = try change(key, to: body, isPatch: isPatch).map {
             $0.with(next)
         }
-        (lifetime, hasLifetimes, isMarked) = (next, next != nil, values.isEmpty)
-        if isKept { return writes }
+        (lifetime, hasLifetimes, hasMarker) = (next, next != nil, values.isEmpty)
+        if keepsLifetime { return writes }
         let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.part))
         for name in unchanged.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let copy = PartialWrite(.put, part: name, body: values[name] ?? [])
             writes.append(copy.with(next, isAutomatic: true))
         }
-        disputed.subtract(unchanged)
+        conflicting.subtract(unchanged)
         return writes
     }
 
@@ -102,29 +102,29 @@ struct FieldDraft {
             isPatch
             ? Set(members.map(\.name))
             : Set(next.keys).union(values.keys)
-                .union(disputed.filter { !$0.isEmpty })
-        let changed = touched.filter { next[$0] != values[$0] || disputed.contains($0) }
+                .union(conflicting.filter { !$0.isEmpty })
+        let changed = touched.filter { next[$0] != values[$0] || conflicting.contains($0) }
         try check(key, next, adding: changed.filter { next[$0] != nil })
-        if next.isEmpty, !isMarked {
+        if next.isEmpty, !hasMarker {
             // A new marker supersedes every field, so they need no tombstones.
-            (values, disputed, places, isMarked) = ([:], [], [[]: 0], true)
+            (values, conflicting, contextSizes, hasMarker) = ([:], [], [[]: 0], true)
             return [PartialWrite(.put)]
         }
         var writes: [PartialWrite] = holdsValue ? [] : [PartialWrite(.put)]
-        if !holdsValue { isMarked = true }
+        if !holdsValue { hasMarker = true }
         for name in changed.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let value = next[name]
             writes.append(
                 PartialWrite(value == nil ? .delete : .put, part: name, body: value ?? []))
-            places[name] = places[name] ?? 0
+            contextSizes[name] = contextSizes[name] ?? 0
         }
         values = next
-        disputed.subtract(changed)
+        conflicting.subtract(changed)
         return writes
     }
 
     mutating func delete() {
-        (values, disputed, places, isMarked) = ([:], [], [[]: 0], false)
+        (values, conflicting, contextSizes, hasMarker) = ([:], [], [[]: 0], false)
         (lifetime, hasLifetimes) = (nil, false)
     }
 
@@ -172,8 +172,8 @@ struct FieldDraft {
             throw .limit(
                 "'\(key)' would have \(after.byteCount) bytes; the limit is \(Record.bodyBytesMax)")
         }
-        let new = added.count { places[$0] == nil }
-        let count = places.count { !$0.key.isEmpty } + new
+        let new = added.count { contextSizes[$0] == nil }
+        let count = contextSizes.count { !$0.key.isEmpty } + new
         guard new == 0 || count <= FieldSpecification.fieldsMax else {
             throw .limit(
                 """

@@ -19,20 +19,20 @@ struct LocalAuthor {
     /// Whether the generation was begun to rewrite the losers of a fork, and so inherits nothing.
     private(set) var isInRescueGeneration: Bool = false
 
-    private let spareLife: Life
+    private let spareGeneration: WriterGeneration
     private let spareEpoch: [UInt8]
     private let wallMilliseconds: UInt64
 
     init(_ node: NodeID, input: RuleInput) {
-        initial = Author(node: node, life: input.life)
+        initial = Author(node: node, generation: input.generation)
         current = initial
         stamp = input.stamp
-        spareLife = input.spareLife
+        spareGeneration = input.spareGeneration
         spareEpoch = input.spareEpoch
         wallMilliseconds = input.wall
     }
 
-    var isInInitialGeneration: Bool { current.life == initial.life }
+    var isInInitialGeneration: Bool { current.generation == initial.generation }
 
     /// What `nextStamp` will return.
     var upcomingStamp: HybridTime { stamp.next(wall: wallMilliseconds) }
@@ -79,16 +79,17 @@ struct LocalAuthor {
     }
 
     private mutating func advanceGeneration(in work: inout Workspace) {
-        let life: Life = isInInitialGeneration ? spareLife : Self.derive(from: current.life)
-        current = Author(node: current.node, life: life)
-        work.change(.life(life))
+        let generation: WriterGeneration =
+            isInInitialGeneration ? spareGeneration : Self.derive(from: current.generation)
+        current = Author(node: current.node, generation: generation)
+        work.change(.generation(generation))
     }
 
     /// The input has only one random generation number. Further ones are hashed from it.
-    private static func derive(from life: Life) -> Life {
+    private static func derive(from generation: WriterGeneration) -> WriterGeneration {
         var writer = WireWriter()
-        writer.u64(life.value)
+        writer.u64(generation.value)
         let bytes: [UInt8] = Blake2b.hash(writer.bytes).array
-        return Life(drawn: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
+        return WriterGeneration(random: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 }

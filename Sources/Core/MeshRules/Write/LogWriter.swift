@@ -30,7 +30,7 @@ struct LogWriter {
         key = context.key
         root = context.root
         mesh = context.mesh
-        lineageLengthMax = context.lineageLives
+        lineageLengthMax = context.lineageLengthMax
         wallMilliseconds = input.wall
     }
 
@@ -56,13 +56,14 @@ struct LogWriter {
     }
 
     /// The generations of a scope, including the lineage of a first commit that is still a draft.
-    func lives(of scope: Scope, in work: Workspace) -> ScopeLives {
-        var lives: ScopeLives = work.lives(in: scope)
+    func generations(of scope: Scope, in work: Workspace) -> ScopeGenerations {
+        var generations: ScopeGenerations = work.generations(in: scope)
         guard let index = draftIndex(of: scope), !drafts[index].inherits.isEmpty else {
-            return lives
+            return generations
         }
-        lives[node: author.current.node].add(author.current.life, inherits: drafts[index].inherits)
-        return lives
+        generations[node: author.current.node].add(
+            author.current.generation, inherits: drafts[index].inherits)
+        return generations
     }
 
     // MARK: Appending
@@ -97,10 +98,10 @@ struct LogWriter {
             let choice: OwnLogs.LineageChoice = OwnLogs(of: author.current, in: scope)
                 .chooseLineage(lengthMax: lineageLengthMax, in: work)
             inherits = choice.inherited
-            for lineage in choice.toSeal {
+            for lineage in choice.toSummarise {
                 let header = CommitHeader(
-                    sealing: lineage, of: dot.author.node, in: scope, policy: policy)
-                sign(seal: header, in: &work, followUps: &followUps)
+                    summarising: lineage, of: dot.author.node, in: scope, policy: policy)
+                sign(summary: header, in: &work, followUps: &followUps)
             }
         }
         let draft = CommitDraft(
@@ -131,9 +132,10 @@ struct LogWriter {
         let held = HeldVersion(dot: dot, id: id, record: record, merge: merge)
         let versions: [HeldVersion] = work.live(record.key, in: scope)
         if !versions.isEmpty {
-            let lives: ScopeLives = lives(of: scope, in: work)
+            let generations: ScopeGenerations = generations(of: scope, in: work)
             let new: Version = held.version
-            for version in versions where new.supersedes(version.version, lives: lives) {
+            for version in versions where new.supersedes(version.version, generations: generations)
+            {
                 work.supersede(version, in: scope, by: dot)
                 if !Self.isNeededForRetries(version, supersededBy: record) {
                     drafts[index].omit(version)
@@ -151,8 +153,8 @@ struct LogWriter {
         if let entry = version.cell?.entries.last {
             return entry.count.isMultiple(of: UInt64(CounterSpecification.recentMax))
         }
-        return RequestName(version.record.extensions).map {
-            $0.name != RequestName(record.extensions)?.name
+        return RequestInfo(version.record.extensions).map {
+            $0.id != RequestInfo(record.extensions)?.id
         } ?? false
     }
 
@@ -169,7 +171,7 @@ struct LogWriter {
         let head: LogHead = work.head(draft.log)
         let commit: Commit = draft.signed(after: head.id, with: key, in: mesh)
         work.counts.signatures += 1
-        work.keep(
+        work.storeCommit(
             commit.header, commit.signature, proof: commit.proof, parity: draft.parity,
             rows: draft.rows)
         work.set(
@@ -179,14 +181,15 @@ struct LogWriter {
     }
 
     private mutating func sign(
-        seal header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
+        summary header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
     ) {
         let signature: Signature = key.sign(header.encoded, for: .commit, in: mesh)
         let proof = CommitProof(noneOf: header)
-        work.keep(header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])
+        work.storeCommit(
+            header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])
         work.moveHead(to: header, signature, in: mesh, followUps: &followUps)
         work.counts.signatures += 1
-        work.counts.sealed += 1
+        work.counts.summarised += 1
         committed.append(
             CommitsMessage(
                 scope: header.scope, author: header.author, after: 0, through: 1,

@@ -13,7 +13,7 @@ struct OwnLogs {
     struct LineageChoice {
         let inherited: [Inheritance]
         /// The other open lineages, which the generation closes with a summary commit each.
-        let toSeal: [[Inheritance]]
+        let toSummarise: [[Inheritance]]
     }
 
     private let author: Author
@@ -30,49 +30,54 @@ struct OwnLogs {
     /// Inheriting nothing is always correct, because contexts then name what they supersede. The
     /// generation that fills its lineage summarises the others, so the latest is never summarised.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
-        let open: [[Inheritance]] = family(in: work).openLineages(except: author.life)
+        let open: [[Inheritance]] = family(in: work).openLineages(except: author.generation)
         let chosen: [Inheritance] =
             open.first { $0.count < lengthMax && hasSeen($0, in: work) } ?? []
         let others: [[Inheritance]] =
             chosen.count + 1 == lengthMax
             ? open.filter { $0 != chosen && 2...CommitHeader.inheritsMax ~= $0.count } : []
         return LineageChoice(
-            inherited: chosen, toSeal: Array(others.prefix(RuleLimits.sealsAtOnce)))
+            inherited: chosen, toSummarise: Array(others.prefix(RuleLimits.summariesMax)))
     }
 
     /// Whether the generation's log or lineage includes a record that this node cannot read,
     /// because it is corrupt or another machine wrote it.
     func coversLostRecord(in work: Workspace) -> Bool {
-        let family: Family = family(in: work)
-        if family.isWhole && work.damage.isEmpty { return false }
-        guard let current = family.heads[author.life] else { return false }
-        if intactEnd(of: author.life, head: current, in: work) < current.frontier { return true }
+        let family: LogFamily = family(in: work)
+        if family.isIntact && work.corruption.isEmpty { return false }
+        guard let current = family.heads[author.generation] else { return false }
+        if intactEnd(of: author.generation, head: current, in: work) < current.frontier {
+            return true
+        }
         return current.inherits.contains { entry in
-            guard let head = family.heads[entry.life] else { return false }
-            return entry.through > intactEnd(of: entry.life, head: head, in: work)
+            guard let head = family.heads[entry.generation] else { return false }
+            return entry.through > intactEnd(of: entry.generation, head: head, in: work)
                 && entry.through <= head.frontier
         }
     }
 
     private func hasSeen(_ lineage: [Inheritance], in work: Workspace) -> Bool {
         lineage.allSatisfy { entry in
-            let head: LogHead = work.head(log(of: entry.life))
-            return entry.life != author.life
-                && entry.through <= intactEnd(of: entry.life, head: head, in: work)
+            let head: LogHead = work.head(log(of: entry.generation))
+            return entry.generation != author.generation
+                && entry.through <= intactEnd(of: entry.generation, head: head, in: work)
         }
     }
 
     /// The last sequence number of a log before any fork or corrupt record.
-    private func intactEnd(of life: Life, head: LogHead, in work: Workspace) -> UInt64 {
-        let corrupt: UInt64? = Self.firstCorrupt(of: log(of: life), among: work.damage)
+    private func intactEnd(of generation: WriterGeneration, head: LogHead, in work: Workspace)
+        -> UInt64
+    {
+        let corrupt: UInt64? = Self.firstCorrupt(of: log(of: generation), among: work.corruption)
         let first: UInt64 = min(head.forksAt ?? .max, head.firstHole ?? .max, corrupt ?? .max)
         return min(head.frontier, first - 1)
     }
 
     /// Corruption that this transaction's reads found is not yet recorded in the log's head.
-    private static func firstCorrupt(of log: LogName, among damage: Set<Damage>) -> UInt64? {
-        damage.compactMap { one in
-            switch one {
+    private static func firstCorrupt(of log: LogName, among corruption: Set<CorruptItem>) -> UInt64?
+    {
+        corruption.compactMap { item in
+            switch item {
             case .record(log, let sequence): sequence
             case .commit(log, let range): range.lowerBound
             default: nil
@@ -80,11 +85,11 @@ struct OwnLogs {
         }.min().map { max($0, 1) }
     }
 
-    private func family(in work: Workspace) -> Family {
-        work.family(FamilyName(scope: scope, node: author.node))
+    private func family(in work: Workspace) -> LogFamily {
+        work.family(LogFamilyID(scope: scope, node: author.node))
     }
 
-    private func log(of life: Life) -> LogName {
-        LogName(scope: scope, author: Author(node: author.node, life: life))
+    private func log(of generation: WriterGeneration) -> LogName {
+        LogName(scope: scope, author: Author(node: author.node, generation: generation))
     }
 }

@@ -38,7 +38,7 @@ package struct Receipt: Sendable {
     package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
 
     /// The form that is stored for retries. It shortens `live`, which has a dot for every field.
-    package var kept: Receipt {
+    package var compacted: Receipt {
         guard live.count > Self.liveMax else { return self }
         var last: [Author: Dot] = [:]
         for dot in live { last[dot.author] = max(last[dot.author] ?? dot, dot) }

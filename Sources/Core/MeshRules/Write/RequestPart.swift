@@ -14,7 +14,7 @@ final class RequestPart: Sendable {
     let start: Int
     /// How many writes the request has.
     let count: Int
-    let naming: RequestNaming?
+    let identity: RequestIdentity?
     /// See `WriteRequest.author`.
     let author: Author?
     let isDryRun: Bool
@@ -27,18 +27,18 @@ final class RequestPart: Sendable {
         (scope, writes, positions) = (part.scope, part.writes, part.positions)
         (objection, validator) = (part.objection, part.validator)
         (self.start, count, isDryRun) = (start, request.count, request.isDryRun)
-        (naming, author, origin) = (request.naming, request.author, request.origin)
-        guard let name = request.naming?.name else {
+        (identity, author, origin) = (request.identity, request.author, request.origin)
+        guard let name = request.identity?.name else {
             entries = ("", "")
             increments = []
             return
         }
-        let own: String = RequestNaming.own(name, in: part.scope)
-        entries = (own, StoredAnswer.neighboursMark + own)
+        let own: String = RequestIdentity.ownEntry(name, in: part.scope)
+        entries = (own, IdempotencyEntry.neighbourPrefix + own)
         increments = part.writes.indices.map { index in
             guard case .increment(let amount, _) = part.writes[index].effect else { return nil }
             return NamedIncrement(
-                Increment(name: Increment.name(of: name, at: start + index), amount: amount),
+                Increment(id: Increment.id(of: name, at: start + index), amount: amount),
                 of: KeyName(scope: part.scope, key: part.writes[index].key))
         }
     }
@@ -50,13 +50,14 @@ final class RequestPart: Sendable {
 
     /// The extension fields that identify the request and its origin in the record of one write.
     func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
-        if naming == nil, origin == nil { return .none }
-        let marks = origin.map { [$0.field] } ?? []
-        guard let naming else { return Extensions(marks) }
-        let name = RequestName(
-            name: naming.name, index: start + index, count: count, isNew: isNew)
+        if identity == nil, origin == nil { return .none }
+        let originFields = origin.map { [$0.field] } ?? []
+        guard let identity else { return Extensions(originFields) }
+        let name = RequestInfo(
+            id: identity.name, index: start + index, count: count, isNew: isNew)
         return Extensions(
-            (withFingerprint ? [name.field, naming.fingerprintField] : [name.field]) + marks)
+            (withFingerprint ? [name.field, identity.fingerprintField] : [name.field])
+                + originFields)
     }
 }
 
@@ -68,6 +69,6 @@ final class NamedIncrement: Sendable {
 
     init(_ value: Increment, of counter: KeyName) {
         (self.value, self.counter) = (value, counter)
-        entries = IncrementMemory.names(value.name, of: counter.key, in: counter.scope)
+        entries = IncrementEntries.names(value.id, of: counter.key, in: counter.scope)
     }
 }

@@ -42,25 +42,27 @@ struct RequestWriter {
     }
 
     /// Adds what `write` reads.
-    static func addNeeds(of parts: [RequestPart], at node: NodeID, to needs: inout Needs) {
+    static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
         for part in parts {
-            needs.keys.reserveCapacity(needs.keys.count + part.writes.count + 1)
+            reads.keys.reserveCapacity(reads.keys.count + part.writes.count + 1)
             for index in part.writes.indices {
-                needs.keys.insert(KeyName(scope: part.scope, key: part.writes[index].key))
+                reads.keys.insert(KeyName(scope: part.scope, key: part.writes[index].key))
                 if let series = part.writes[index].series {
-                    SeriesAllocator.addNeeds(of: series, in: part.scope, to: &needs)
+                    SeriesAllocator.addReads(of: series, in: part.scope, to: &reads)
                 }
                 if let increment = part.increment(at: index) {
-                    needs.idempotency.insert(increment.entries.own)
-                    needs.idempotency.insert(increment.entries.neighbours)
+                    reads.idempotency.insert(increment.entries.own)
+                    reads.idempotency.insert(increment.entries.neighbours)
                 }
             }
-            if let name = BuiltIn.policyKey(of: part.scope.namespace) { needs.keys.insert(name) }
-            needs.families.insert(FamilyName(scope: part.scope, node: node))
-            if let naming = part.naming {
-                needs.idempotency.insert(part.entries.own)
-                needs.idempotency.insert(part.entries.neighbours)
-                needs.idempotency.insert(naming.fenceName)
+            if let name = SystemNamespaces.policyKey(of: part.scope.namespace) {
+                reads.keys.insert(name)
+            }
+            reads.families.insert(LogFamilyID(scope: part.scope, node: node))
+            if let identity = part.identity {
+                reads.idempotency.insert(part.entries.own)
+                reads.idempotency.insert(part.entries.neighbours)
+                reads.idempotency.insert(identity.fenceName)
             }
         }
     }
@@ -118,7 +120,7 @@ struct RequestWriter {
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
                 let live: [HeldVersion] = work.live(counter)
-                work.cache.summarize(counter, live: live, writer: writer.author.current.life)
+                work.cache.summarize(counter, live: live, writer: writer.author.current.generation)
             }
             var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
@@ -156,10 +158,10 @@ struct RequestWriter {
         writer.reserve(
             records: plan.recordCount, bytes: plan.fingerprintedByteCount, of: part.scope,
             under: policy.id, in: &work)
-        let trace: RequestTrace? = part.naming.map {
+        let trace: RequestTrace? = part.identity.map {
             RequestTrace(
                 fingerprint: $0.fingerprint, origin: writer.author.upcomingStamp,
-                marks: merge == .register || merge == .fields
+                anchors: merge == .register || merge == .fields
                     ? [writer.upcomingDot(of: part.scope, in: work)] : [])
         }
         var receipts: [Receipt] = []
@@ -227,7 +229,7 @@ struct RequestWriter {
                 cell, of: name, at: dot, hasFloor: hasFloor, with: &writer, in: &work,
                 followUps: &followUps)
             last = dot
-            value = work.counter(name, writer: dot.author.life).value
+            value = work.counter(name, writer: dot.author.generation).value
         }
         if isNewKey, target.merge != .fields, let last {
             return Receipt(
@@ -275,10 +277,10 @@ struct RequestWriter {
             dot: dot, part: field, context: .empty, stamp: writer.author.stamp, merge: target.merge)
         let versions: [Version] = live.map(\.version)
         let context: Context = Merge.context(
-            of: write, after: versions, lives: writer.lives(of: target.scope, in: work))
+            of: write, after: versions, generations: writer.generations(of: target.scope, in: work))
         let candidates: Int = versions.reduce(versions.count) { $0 + $1.context.dots.count }
         if candidates > Context.entriesMax, context.dots.count == Context.entriesMax {
-            work.counts.contextsCut += 1
+            work.counts.contextsTruncated += 1
         }
         return context
     }
@@ -289,21 +291,23 @@ struct RequestWriter {
         _ receipts: [Receipt], of part: RequestPart, plan: WritePlan, trace: RequestTrace?,
         in work: inout Workspace
     ) {
-        guard let naming = part.naming else { return }
+        guard let identity = part.identity else { return }
         if !plan.replaysIncrements {
-            work.remember(
+            work.storeEntry(
                 part.entries.own,
-                StoredAnswer(request: naming.hash, receipts: receipts.map(\.kept), trace: trace))
+                IdempotencyEntry(
+                    request: identity.hash, receipts: receipts.map(\.compacted), trace: trace))
         }
         for (index, step) in plan.steps.enumerated() {
             guard case .increment(let increment) = step, let dot = receipts[index].dot else {
                 continue
             }
             let key: RecordKey = part.writes[index].key
-            let count = IncrementMemory.count(of: dot.author, among: work.live(key, in: part.scope))
-            work.remember(
+            let count = IncrementEntries.count(
+                of: dot.author, among: work.live(key, in: part.scope))
+            work.storeEntry(
                 increment.entries.own,
-                IncrementMemory.entry(increment.value, at: dot, count: count, trace: trace))
+                IncrementEntries.entry(increment.value, at: dot, count: count, trace: trace))
         }
     }
 }

@@ -22,26 +22,28 @@ struct RightsTransfer {
         cells = CellWriter(missing: input.missing, erasures: context.erasures)
         fleet = context.fleet
         directory = input.rights
-        nonce = input.spareLife.value
+        nonce = input.spareGeneration.value
     }
 
     /// Adds what `grant` reads.
-    static func addNeeds(of request: RightsWish, at node: NodeID, to needs: inout Needs) {
+    static func addReads(of request: RightsRequest, at node: NodeID, to reads: inout ReadSet) {
         let counter = KeyName(scope: request.message.scope, key: request.message.key)
-        addNeeds(of: counter, at: node, to: &needs)
-        needs.certificates.formUnion([request.receiver, request.sender])
+        addReads(of: counter, at: node, to: &reads)
+        reads.certificates.formUnion([request.receiver, request.sender])
     }
 
     /// Adds what `rebalance` reads.
-    static func addNeeds(of counter: KeyName, at node: NodeID, to needs: inout Needs) {
-        needs.keys.insert(counter)
-        if let name = BuiltIn.policyKey(of: counter.scope.namespace) { needs.keys.insert(name) }
-        needs.families.insert(FamilyName(scope: counter.scope, node: node))
+    static func addReads(of counter: KeyName, at node: NodeID, to reads: inout ReadSet) {
+        reads.keys.insert(counter)
+        if let name = SystemNamespaces.policyKey(of: counter.scope.namespace) {
+            reads.keys.insert(name)
+        }
+        reads.families.insert(LogFamilyID(scope: counter.scope, node: node))
     }
 
     /// Writes a cell that records the transfer, or counts the request as refused.
     func grant(
-        _ request: RightsWish, with writer: inout LogWriter, in work: inout Workspace,
+        _ request: RightsRequest, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
         let (scope, wanted) = (request.message.scope, request.message.amount)
@@ -50,16 +52,17 @@ struct RightsTransfer {
             isAllowed(request, under: policy.policy, in: work)
         else { return work.counts.transfersRefused += 1 }
         let own: NodeID = writer.author.current.node
-        let (rights, spendable) = holdings(of: counter, at: own, in: work)
+        let (rights, spendable) = balance(of: counter, at: own, in: work)
         guard spendable > 0 else { return work.counts.transfersRefused += 1 }
         // The centre gets only what it asks for, because an offline site could not sell the rest.
         let gift: Int64 =
             directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
-            ? min(wanted, spendable) : CounterRights.gift(wanted: wanted, of: spendable)
+            ? min(wanted, spendable)
+            : CounterRights.transferAmount(requested: wanted, of: spendable)
         // Bounded: both are below 2^53.
         let amount: Int64 = gift + rights.surcharge(from: own, to: request.receiver)
         let transfer = CounterCell.Transfer(
-            to: CounterCell.Transfer.name(of: request.receiver), amount: amount)
+            to: CounterCell.Transfer.shortID(of: request.receiver), amount: amount)
         write(
             [transfer], of: counter, under: policy.id, with: &writer, in: &work,
             followUps: &followUps)
@@ -71,7 +74,7 @@ struct RightsTransfer {
         followUps: inout FollowUps
     ) {
         guard let policy = admission.policy(for: counter.scope, in: &work) else { return }
-        let (rights, spendable) = holdings(of: counter, at: writer.author.current.node, in: work)
+        let (rights, spendable) = balance(of: counter, at: writer.author.current.node, in: work)
         let transfers = directory.spread(in: counter.scope, under: policy.policy)
             .rebalancing(spendable, of: rights, key: counter.key)
         if transfers.isEmpty { return }
@@ -83,7 +86,7 @@ struct RightsTransfer {
     /// A server of another site is unknown here until it writes. It gets rights only to a shared
     /// counter that every server of the scope may write.
     private func isAllowed(
-        _ request: RightsWish, under policy: NamespacePolicy, in work: Workspace
+        _ request: RightsRequest, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {
         let isKnown: Bool = !work.certificates(of: request.receiver).isEmpty
         if case .site = request.message.scope.audience, !isKnown { return false }
@@ -95,7 +98,7 @@ struct RightsTransfer {
         }
     }
 
-    private func holdings(
+    private func balance(
         of counter: KeyName, at node: NodeID, in work: Workspace
     ) -> (rights: CounterRights, spendable: Int64) {
         let live: [HeldVersion] = work.live(counter)
@@ -113,7 +116,7 @@ struct RightsTransfer {
         var seed = WireWriter(reserving: 8)
         seed.u64(nonce)
         let marker = Increment(
-            name: Increment.name(of: seed.bytes, at: work.counts.transferred), amount: 0)
+            id: Increment.id(of: seed.bytes, at: work.counts.transferred), amount: 0)
         let next: CounterCell = cells.next(
             of: counter, adding: marker, succession: directory.succession(in: scope),
             by: writer.author.current, in: work)

@@ -13,7 +13,7 @@ internal import MeshTrust
 /// restarts under a new random name, called its *run*.
 package struct SeriesAllocator {
     /// A restore or a rebuild removes this entry, which ends every series.
-    package static let headerMark: String = "series"
+    package static let headerKey: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
     /// The header counts series, and its owner is the copy of the database. A series
@@ -43,15 +43,15 @@ package struct SeriesAllocator {
 
     init(_ context: RuleContext, input: RuleInput) {
         ticket = context.certificates.first?.ticket
-        (copyID, nonce) = (input.copyID, input.spareLife.value)
+        (copyID, nonce) = (input.copyID, input.spareGeneration.value)
     }
 
     /// Adds what `next` reads.
-    static func addNeeds(of series: String, in scope: Scope, to needs: inout Needs) {
-        needs.marks.formUnion([headerMark, mark(of: series, in: scope)])
+    static func addReads(of series: String, in scope: Scope, to reads: inout ReadSet) {
+        reads.metadata.formUnion([headerKey, metadataKey(of: series, in: scope)])
     }
 
-    static func endAllSeries(in work: inout Workspace) { work.setMark(headerMark, to: [0]) }
+    static func endAllSeries(in work: inout Workspace) { work.setMetadata(headerKey, to: [0]) }
 
     /// Shortens a text to 64 bits.
     package static func hash(_ text: String) -> UInt64 {
@@ -62,9 +62,9 @@ package struct SeriesAllocator {
         -> SerialNumber
     {
         guard let ticket else { throw .notGranted(scope) }
-        let mark: String = Self.mark(of: name, in: scope)
-        var header: Tally = tally(Self.headerMark, owner: copyID, in: work)
-        var series: Tally = tally(mark, owner: header.id, in: work)
+        let metadataKey: String = Self.metadataKey(of: name, in: scope)
+        var header: Tally = tally(Self.headerKey, owner: copyID, in: work)
+        var series: Tally = tally(metadataKey, owner: header.id, in: work)
         if series.count == 0 {
             guard header.count < Self.seriesMax else {
                 throw .limit(
@@ -72,53 +72,55 @@ package struct SeriesAllocator {
                 )
             }
             header.count += 1
-            if let ended = Self.stored(mark, in: work) {
-                changed[Self.mark(ofRun: ended.run)] = ended
+            if let ended = Self.stored(metadataKey, in: work) {
+                changed[Self.metadataKey(ofRun: ended.run)] = ended
             }
-            changed[Self.headerMark] = header
+            changed[Self.headerKey] = header
         }
         series.count += 1
-        changed[mark] = series
+        changed[metadataKey] = series
         return SerialNumber(
             series: "\(name)/\(ticket.site)/\(ticket.node)/\(series.run)",
             number: series.count)
     }
 
     func save(in work: inout Workspace) {
-        for (mark, tally) in changed.sorted(by: { $0.key < $1.key }) {
-            work.setMark(mark, to: tally.encoded)
+        for (metadataKey, tally) in changed.sorted(by: { $0.key < $1.key }) {
+            work.setMetadata(metadataKey, to: tally.encoded)
         }
     }
 
     /// The entries that `hasIssued` reads.
-    static func marks(of number: SerialNumber, in scope: Scope) -> [String] {
+    static func metadataKeys(of number: SerialNumber, in scope: Scope) -> [String] {
         let names: [String] = number.series.split(separator: "/").map(String.init)
-        return [mark(of: names.first ?? "", in: scope), mark(ofRun: names.last ?? "")]
+        return [
+            metadataKey(of: names.first ?? "", in: scope), metadataKey(ofRun: names.last ?? ""),
+        ]
     }
 
     static func hasIssued(_ number: SerialNumber, in scope: Scope, _ work: Workspace) -> Bool {
-        marks(of: number, in: scope).compactMap { stored($0, in: work) }
+        metadataKeys(of: number, in: scope).compactMap { stored($0, in: work) }
             .contains { number.series.hasSuffix($0.run) && number.number <= $0.count }
     }
 
     /// A series that has ended keeps its last number, because its duplicates may arrive later.
-    private static func mark(ofRun run: String) -> String { "\(headerMark)-ended/\(run)" }
+    private static func metadataKey(ofRun run: String) -> String { "\(headerKey)-ended/\(run)" }
 
-    private static func stored(_ mark: String, in work: Workspace) -> Tally? {
-        var reader = WireReader(work.mark(mark) ?? [])
+    private static func stored(_ metadataKey: String, in work: Workspace) -> Tally? {
+        var reader = WireReader(work.metadata(metadataKey) ?? [])
         return try? Tally(owner: reader.u64(), id: reader.u64(), count: reader.u64())
     }
 
-    private static func mark(of series: String, in scope: Scope) -> String {
-        "\(headerMark)/\(scope)/\(series)"
+    private static func metadataKey(of series: String, in scope: Scope) -> String {
+        "\(headerKey)/\(scope)/\(series)"
     }
 
     /// An entry that is missing, corrupt or of another owner restarts at zero with a new id.
-    private func tally(_ mark: String, owner: UInt64, in work: Workspace) -> Tally {
-        if let known = changed[mark] { return known }
-        guard let stored = Self.stored(mark, in: work), stored.owner == owner,
+    private func tally(_ metadataKey: String, owner: UInt64, in work: Workspace) -> Tally {
+        if let known = changed[metadataKey] { return known }
+        guard let stored = Self.stored(metadataKey, in: work), stored.owner == owner,
             stored.count < SerialNumber.numberMax
-        else { return Tally(owner: owner, id: Self.hash("\(nonce) \(mark)")) }
+        else { return Tally(owner: owner, id: Self.hash("\(nonce) \(metadataKey)")) }
         return stored
     }
 }

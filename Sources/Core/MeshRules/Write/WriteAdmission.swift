@@ -22,9 +22,9 @@ struct WriteAdmission {
             throw .limit(
                 "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
         }
-        for write in scope.isOfMesh ? writes : [] {
+        for write in scope.isBuiltIn ? writes : [] {
             do throws(Refusal) {
-                try DocumentAdmission.judge(
+                try DocumentAdmission.validate(
                     write.kind, write.key, body: write.body, in: scope, root: context.root)
             } catch {
                 throw .limit("'\(write.key)' is not a correctly signed document")

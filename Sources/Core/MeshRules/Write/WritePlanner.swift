@@ -50,7 +50,8 @@ struct WritePlanner {
             let records: Int = step.recordCount
             if records > 0 {
                 plan.recordCount += records
-                plan.byteCount += size(of: step, for: write, key: key, isNamed: part.naming != nil)
+                plan.byteCount += size(
+                    of: step, for: write, key: key, isNamed: part.identity != nil)
                 plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
                 if write.series != nil { plan.byteCount += SerialNumber.fieldByteCountMax }
                 if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
@@ -94,7 +95,7 @@ struct WritePlanner {
         where shortage.further.count < RightsSearch.furtherMax && seen.insert(write.key).inserted {
             guard case .increment(let amount, true) = write.effect else { continue }
             let name = KeyName(scope: part.scope, key: write.key)
-            let view: CounterView = work.counter(name, writer: author.life)
+            let view: CounterView = work.counter(name, writer: author.generation)
             do throws(WriteRefusal) {
                 try CounterLimits.check(amount: amount)
                 try counters.checkFloor(
@@ -119,9 +120,11 @@ struct WritePlanner {
             // The next cell absorbs those of this node's cells that are not full.
             let absorbed: [HeldVersion] = live.filter { version in
                 let generations: Int =
-                    version.cell?.entries.count { $0.count > 0 && $0.life != author.life } ?? 0
+                    version.cell?.entries.count {
+                        $0.count > 0 && $0.generation != author.generation
+                    } ?? 0
                 return version.dot.author.node == author.node
-                    && generations < CounterTuning.livesMax
+                    && generations < CounterTuning.generationsMax
             }
             key.cellBytes = absorbed.reduce(64) { size, version in
                 version.record.extensions.fields.reduce(size + version.record.body.count) {
@@ -130,7 +133,7 @@ struct WritePlanner {
             }
             key.cellBytes += spread.receiverCount * CounterCell.Transfer.bytesMax
             if succession.count > 0 {
-                let view: CounterView = work.counter(name, writer: author.life)
+                let view: CounterView = work.counter(name, writer: author.generation)
                 let rights = CounterRights(view.cells, succession: succession)
                 key.cellBytes += RightsClaim.bytesMax(for: rights.inherited(by: author.node).count)
             }
@@ -149,7 +152,7 @@ struct WritePlanner {
         in work: Workspace
     ) throws(WriteRefusal) -> PlannedWrite {
         let scope: Scope = part.scope
-        guard write.effect.isOf(merge) else {
+        guard write.effect.isSupported(merge) else {
             throw .wrongMerge(
                 "\(scope.namespace) is a \(merge.name) namespace, which does not support \(write.effect.name)"
             )
@@ -163,7 +166,8 @@ struct WritePlanner {
             try CounterLimits.check(amount: amount)
             guard let increment = part.increment(at: index) else { throw .unnamed(write.key) }
             let name: KeyName = increment.counter
-            let view: CounterView = work.counter(name, writer: author.life, adding: increment.value)
+            let view: CounterView = work.counter(
+                name, writer: author.generation, adding: increment.value)
             // An increment that was counted succeeds again, whatever became of the key since.
             if try replays.isCounted(increment, by: view, in: work) {
                 return .replayedIncrement(increment)
@@ -208,7 +212,7 @@ struct WritePlanner {
         else { throw .preconditionFailed(current: key.entityTag) }
         guard merge == .log, key.written != nil || !key.stored.isEmpty else { return }
         let isPolicy: Bool =
-            scope == NamespacePolicy.scope && DocumentAdmission.isOfPolicies(write.key)
+            scope == NamespacePolicy.scope && DocumentAdmission.isPolicyKey(write.key)
         guard isPolicy else { throw .exists(write.key) }
     }
 
@@ -217,7 +221,7 @@ struct WritePlanner {
         of step: PlannedWrite, for write: Write, key: PlannedKey, isNamed: Bool
     ) -> Int {
         func record(body: Int, field: Int = 0, context: Int) -> Int {
-            4 + field + (isNamed ? RequestName.fieldByteCount : 0)
+            4 + field + (isNamed ? RequestInfo.fieldByteCount : 0)
                 + Record.size(
                     key: write.key.utf8.count, contentType: write.contentType.utf8.count,
                     body: body, context: min(context, Context.entriesMax))
@@ -230,7 +234,8 @@ struct WritePlanner {
         case .fields(let contents):
             return contents.reduce(0) { size, content in
                 let entries: Int? =
-                    content.part.isEmpty ? key.contextCount : key.fields?.places(of: content.part)
+                    content.part.isEmpty
+                    ? key.contextCount : key.fields?.contextSize(of: content.part)
                 return size
                     + record(
                         body: content.body.count, field: content.part.count, context: entries ?? 0)

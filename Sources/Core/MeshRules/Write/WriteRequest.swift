@@ -25,7 +25,7 @@ package struct Write: Sendable {
         case patch([UInt8])
 
         /// Whether a namespace of this merge kind accepts the effect.
-        func isOf(_ merge: MergeKind) -> Bool {
+        func isSupported(_ merge: MergeKind) -> Bool {
             switch (self, merge) {
             case (.put, .register), (.put, .log), (.put, .fields): true
             case (.delete, .register), (.delete, .fields): true
@@ -81,9 +81,9 @@ package struct Write: Sendable {
             case .holdsValue: holdsValue
             case .holdsNone: !holdsValue
             case .differs(let tags): state.map { !tags.contains($0) } ?? true
-            case .both(let one, let other):
-                one.holds(of: state, holdsValue: holdsValue)
-                    && other.holds(of: state, holdsValue: holdsValue)
+            case .both(let first, let second):
+                first.holds(of: state, holdsValue: holdsValue)
+                    && second.holds(of: state, holdsValue: holdsValue)
             }
         }
     }
@@ -129,10 +129,10 @@ package struct WriteRequest: Sendable {
     package var others: [Part]
     /// The idempotency key, and a hash of the request.
     package var idempotency: (name: String, request: Digest)? {
-        didSet { naming = idempotency.map(RequestNaming.init) }
+        didSet { identity = idempotency.map(RequestIdentity.init) }
     }
     /// `idempotency` in the form that records and the store use.
-    private(set) var naming: RequestNaming?
+    private(set) var identity: RequestIdentity?
     /// Is attached to the records, except those of counters.
     package var origin: WriteOrigin?
     /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
@@ -148,7 +148,7 @@ package struct WriteRequest: Sendable {
         self.first = first
         self.others = others
         self.idempotency = idempotency
-        naming = idempotency.map(RequestNaming.init)
+        identity = idempotency.map(RequestIdentity.init)
     }
 
     package init(

@@ -16,8 +16,8 @@ package struct KeySlot: Sendable {
     /// - Parameter nonce: `UnlockChallenge.nonceByteCount` fresh random bytes.
     package init(key: Bytes32, node: NodeID, nonce: [UInt8]) {
         challenge = UnlockChallenge(nonce: nonce, key: key, node: node)
-        keyID = StorageSeal.name(of: key)
-        box = Self.cipher(challenge.code(of: node, key: key), keyID: keyID, for: challenge).seal(
+        keyID = StorageCipher.keyID(of: key)
+        box = Self.cipher(challenge.code(of: node, key: key), keyID: keyID, for: challenge).encrypt(
             key.array)
     }
 
@@ -27,7 +27,7 @@ package struct KeySlot: Sendable {
         guard try reader.u8() == Self.version else { throw .invalid("version") }
         self.keyID = keyID
         challenge = try UnlockChallenge(from: &reader)
-        box = try reader.take(32 + StorageSeal.overhead)
+        box = try reader.take(32 + StorageCipher.overhead)
         guard bytes == encoded else { throw .invalid("checksum") }
     }
 
@@ -39,19 +39,19 @@ package struct KeySlot: Sendable {
 
     /// Returns the storage key, or nil for any code but this slot's.
     package func open(with code: UnlockCode) -> Bytes32? {
-        guard let bytes: [UInt8] = Self.cipher(code, keyID: keyID, for: challenge).open(box),
-            let key = Bytes32(bytes), StorageSeal.name(of: key) == keyID
+        guard let bytes: [UInt8] = Self.cipher(code, keyID: keyID, for: challenge).decrypt(box),
+            let key = Bytes32(bytes), StorageCipher.keyID(of: key) == keyID
         else { return nil }
         return key
     }
 
     private static func cipher(_ code: UnlockCode, keyID: Digest, for challenge: UnlockChallenge)
-        -> StorageSeal
+        -> StorageCipher
     {
         let context: [UInt8] = Array("MESH1 slot".utf8) + keyID.array + challenge.bytes
         guard let key = Bytes32(Blake2b.keyed(context, key: code.bytes, count: 32)) else {
             preconditionFailure("the hash has 32 bytes")
         }
-        return StorageSeal(key)
+        return StorageCipher(key)
     }
 }

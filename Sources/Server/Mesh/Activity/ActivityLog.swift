@@ -17,7 +17,7 @@ final class ActivityLog: Sendable {
     private let history = Mutex(CircularBuffer<HistoryView.Sample>())
     private let notices = Mutex(CircularBuffer<EventsView.Event>())
     /// Operator actions have their own buffer, so that a flapping link cannot evict them.
-    private let changes = Mutex(CircularBuffer<EventsView.Event>())
+    private let actions = Mutex(CircularBuffer<EventsView.Event>())
 
     static var nowMilliseconds: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
@@ -26,7 +26,7 @@ final class ActivityLog: Sendable {
 
     /// Newest first.
     var events: [EventsView.Event] {
-        let all = notices.withLock { Array($0) } + changes.withLock { Array($0) }
+        let all = notices.withLock { Array($0) } + actions.withLock { Array($0) }
         return all.reversed().sorted { $0.timeMs > $1.timeMs }
     }
 
@@ -36,7 +36,7 @@ final class ActivityLog: Sendable {
 
     func add(_ event: EventsView.Event) {
         if event.code == LogCode.operatorAction.rawValue {
-            changes.withLock { $0.append(event, keeping: Self.eventsMax) }
+            actions.withLock { $0.append(event, keeping: Self.eventsMax) }
         } else {
             notices.withLock { $0.append(event, keeping: Self.eventsMax) }
         }
@@ -45,16 +45,16 @@ final class ActivityLog: Sendable {
     /// Removes erased keys from the audited requests.
     func redactKeys(in namespace: String, where isErased: (RecordKey) -> Bool) {
         let route = " /v1/records/\(namespace)/"
-        func names(_ path: Substring) -> Bool {
+        func isErasedKey(_ path: Substring) -> Bool {
             path.percentDecoded.flatMap { try? RecordKey($0) }.map(isErased) ?? false
         }
-        changes.withLock { events in
+        actions.withLock { events in
             for index in events.indices {
                 let message = events[index].message
                 guard let end = message.firstRange(of: route)?.upperBound else { continue }
                 let path = message[end...].prefix { $0 != "?" }
                 let action = message.hasPrefix("POST ") ? "/increment" : ""
-                guard names(path.dropLast(action.count)) else { continue }
+                guard isErasedKey(path.dropLast(action.count)) else { continue }
                 events[index].message = message[..<end] + "(erased)" + action
             }
         }
@@ -96,7 +96,7 @@ private struct EventRecorder: LogHandler {
         if event.level >= base.logLevel { base.log(event: event) }
         guard event.level >= .info else { return }
         var fields = (event.metadata ?? [:]).mapValues { "\($0)" }
-        guard let code = fields.removeValue(forKey: LogCode.field) else { return }
+        guard let code = fields.removeValue(forKey: LogCode.metadataKey) else { return }
         activity.add(
             EventsView.Event(
                 timeMs: ActivityLog.nowMilliseconds, level: event.level.rawValue, code: code,

@@ -24,11 +24,11 @@ package struct ActivityService: Sendable {
     package func events(as access: Access) -> EventsView {
         let events = log.events
         if access.operatorRight != nil { return EventsView(events: events) }
-        let readable: [LogCode.Part] =
+        let readable: [LogCode.Subsystem] =
             access.mayRead(ContentSpecification.namespace) ? [.links, .content] : [.links]
         return EventsView(
             events: events.filter { event in
-                LogCode(rawValue: event.code).map { readable.contains($0.part) } ?? false
+                LogCode(rawValue: event.code).map { readable.contains($0.subsystem) } ?? false
             })
     }
 

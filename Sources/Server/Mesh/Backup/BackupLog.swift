@@ -40,6 +40,6 @@ struct BackupLog: Sendable {
     }
 
     private func record(_ event: Event) throws {
-        try store.notes.keep(.backup, event.name, value: Array(String(now).utf8))
+        try store.notes.put(.backup, event.name, value: Array(String(now).utf8))
     }
 }

@@ -40,7 +40,7 @@ package struct BackupService: Sendable {
             mesh: root.name, meshId: "\(root.meshID)", server: "\(ticket.site)/\(ticket.node)",
             version: meshVersion, createdMs: UInt64(max(0, Date().timeIntervalSince1970 * 1000)),
             directory: URL(filePath: configuration.dataDirectory).path, content: includingContent,
-            sealed: store.seal != nil, hasTables: hasTables)
+            sealed: store.cipher != nil, hasTables: hasTables)
         let json = Array(try MeshJSON.encode(manifest)) + [0x0a]
         // The identity is read after the snapshot, so its root document covers every record.
         return PendingBackup(
@@ -71,8 +71,10 @@ package struct BackupService: Sendable {
         }
         let folders = [configuration.credentials, directory].compactMap(\.self)
         return try (Self.secretFiles + names.sorted()).map { name in
-            let places = Self.secretFiles.contains(name) ? folders : [directory]
-            guard let data = places.compactMap({ manager.contents(atPath: "\($0)/\(name)") }).first
+            let candidates = Self.secretFiles.contains(name) ? folders : [directory]
+            guard
+                let data = candidates.compactMap({ manager.contents(atPath: "\($0)/\(name)") })
+                    .first
             else { throw MeshError(.storage, "cannot read \(directory)/\(name)") }
             return SnapshotFile(name: name, bytes: Array(data))
         }

@@ -51,7 +51,7 @@ package struct ChangeFilter: Sendable {
         guard namespaces.count <= Checkpoint.scopesMax else {
             throw MeshError(.limit, "a request can name at most \(Checkpoint.scopesMax) namespaces")
         }
-        for name in namespaces where !access.knows(name) {
+        for name in namespaces where !access.hasAnyGrant(name) {
             throw .denied("reading \(name)", needs: "\(name):r")
         }
         for site in sites { try ScopeResolver.validate(site: site) }
@@ -68,7 +68,7 @@ package struct ChangeFilter: Sendable {
             return false
         }
         return namespaces.isEmpty
-            ? !scope.isOfMesh && access.knows(scope.namespace)
+            ? !scope.isBuiltIn && access.hasAnyGrant(scope.namespace)
             : namespaces.contains(scope.namespace)
     }
 

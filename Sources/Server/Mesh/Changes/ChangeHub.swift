@@ -9,9 +9,9 @@ internal import Synchronization
 package final class ChangeHub: Sendable {
     package static let waitersMax = 4096
     /// The interval at which a consumer is woken even if nothing changes.
-    package static let beatSeconds = 15
+    package static let heartbeatSeconds = 15
     /// A feed that has been silent for this long sends a heartbeat when it is woken.
-    package static let heartbeat: Duration = .seconds(beatSeconds - 1)
+    package static let heartbeat: Duration = .seconds(heartbeatSeconds - 1)
 
     private struct Waiter {
         let continuation: AsyncStream<Void>.Continuation
@@ -24,20 +24,20 @@ package final class ChangeHub: Sendable {
         var waiters: [Int: Waiter] = [:]
         var interests = InterestTable()
         var end: FeedPosition = .beginning
-        var next = 0
+        var lastID = 0
         var second = 0
         var isClosed = false
     }
 
     private let state = Mutex(State())
 
-    func notify(_ news: FeedNews) {
+    func notify(_ update: FeedUpdate) {
         let woken: [AsyncStream<Void>.Continuation] = state.withLock { state in
             // If this notification does not continue the last one, anything may have changed.
             let concerned: Set<Int>? =
-                news.after == state.end ? state.interests.concerned(by: news.touched) : nil
-            let start: FeedPosition = min(news.after, state.end)
-            state.end = max(state.end, news.through)
+                update.after == state.end ? state.interests.concerned(by: update.touched) : nil
+            let start: FeedPosition = min(update.after, state.end)
+            state.end = max(state.end, update.through)
             return (concerned ?? Set(state.waiters.keys)).compactMap { id in
                 guard let waiter = state.waiters[id] else { return nil }
                 state.waiters[id]?.unreadAfter = min(waiter.unreadAfter ?? start, start)
@@ -55,14 +55,14 @@ package final class ChangeHub: Sendable {
     /// Wakes a different group of consumers each second, so that their heartbeats are spread out.
     ///
     /// - Parameter second: the node's uptime.
-    func beat(at second: Int) {
+    func wakeForHeartbeat(at second: Int) {
         let waiters: [AsyncStream<Void>.Continuation] = state.withLock { state in
             guard second > state.second else { return [] }
-            let turns = Set(
-                (max(state.second + 1, second - Self.beatSeconds + 1)...second)
-                    .map { $0 % Self.beatSeconds })
+            let slots = Set(
+                (max(state.second + 1, second - Self.heartbeatSeconds + 1)...second)
+                    .map { $0 % Self.heartbeatSeconds })
             state.second = second
-            return state.waiters.filter { turns.contains($0.key % Self.beatSeconds) }
+            return state.waiters.filter { slots.contains($0.key % Self.heartbeatSeconds) }
                 .map(\.value.continuation)
         }
         for waiter in waiters { waiter.yield() }
@@ -83,10 +83,10 @@ package final class ChangeHub: Sendable {
             of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let id: Int? = state.withLock { state in
             guard !state.isClosed, state.waiters.count < Self.waitersMax else { return nil }
-            state.next += 1
-            state.waiters[state.next] = Waiter(continuation: continuation, interest: interest)
-            state.interests.insert(state.next, interest)
-            return state.next
+            state.lastID += 1
+            state.waiters[state.lastID] = Waiter(continuation: continuation, interest: interest)
+            state.interests.insert(state.lastID, interest)
+            return state.lastID
         }
         guard let id else {
             throw MeshError(
@@ -99,7 +99,7 @@ package final class ChangeHub: Sendable {
                 state.interests.remove(id, waiter.interest)
             }
         }
-        return ChangeSubscription(wakes: stream, id: id, hub: self)
+        return ChangeSubscription(wakeups: stream, id: id, hub: self)
     }
 
     fileprivate func takeUnreadStart(of id: Int) -> FeedPosition {
@@ -114,7 +114,7 @@ package final class ChangeHub: Sendable {
 /// One consumer's registration with the hub, which lasts until it releases `wakeups`.
 package struct ChangeSubscription: Sendable {
     /// Yields after changes, which are coalesced, and at each heartbeat, until the node stops.
-    package let wakes: AsyncStream<Void>
+    package let wakeups: AsyncStream<Void>
     let id: Int
     fileprivate let hub: ChangeHub
 

@@ -29,7 +29,7 @@ struct InterestTable {
     /// These built-in namespaces change in normal operation, and govern no other records.
     private static let routine: Set<String> = [
         ContentSpecification.namespace, ContentSpecification.statusNamespace,
-        ContentSpecification.freshNamespace, Inquiry.namespace, Inventory.namespace,
+        ContentSpecification.heartbeatNamespace, Inquiry.namespace, Inventory.namespace,
     ]
 
     private var tables: [Topic: PrefixTable] = [:]
@@ -52,7 +52,7 @@ struct InterestTable {
         if touched.areUnknown { return nil }
         var found: Set<Int> = Set(tables[.everything]?.all ?? [])
         for scope in touched.scopes {
-            if scope.isOfMesh, !Self.routine.contains(scope.namespace) { return nil }
+            if scope.isBuiltIn, !Self.routine.contains(scope.namespace) { return nil }
             func collect(_ topic: Topic) {
                 guard let table = tables[topic] else { return }
                 if touched.wholeScopes.contains(scope) { return found.formUnion(table.all) }
@@ -68,7 +68,7 @@ struct InterestTable {
                 collect(.perSite(namespace: namespace, site: nil))
             }
             collect(in: scope.namespace)
-            if !scope.isOfMesh { collect(in: nil) }
+            if !scope.isBuiltIn { collect(in: nil) }
         }
         return found
     }

@@ -43,7 +43,8 @@ package struct ChangeReader: Sendable {
         guard let state = change.state, let version = change.version ?? state.versions.first else {
             return MeshRecord(removed: change, epoch: epoch)
         }
-        var record = MeshRecord(state.told(for: version), of: state, in: change.scope, epoch: epoch)
+        var record = MeshRecord(
+            state.feedVersion(for: version), of: state, in: change.scope, epoch: epoch)
         (record.position, record.cause) = (change.position, change.version?.dot)
         return record
     }

@@ -52,7 +52,7 @@ public struct ChangeService: Sendable {
         _ filter: ChangeFilter, since text: String?, follows: Bool
     ) throws -> ChangeReader {
         let filter = try excludingFormerGroups(filter)
-        var start: FollowerStart? = FollowerStart(at: text == nil ? .beginning : store.lastPosition)
+        var start: ConsumerStart? = ConsumerStart(at: text == nil ? .beginning : store.lastPosition)
         if let text, text != "now" {
             let cursor = try FeedCursor(text)
             start = try store.bookmarks.resume(cursor.bookmark, of: cursor.epoch, filter.includes)

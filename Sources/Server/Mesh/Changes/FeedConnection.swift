@@ -26,8 +26,8 @@ package struct FeedConnection: Sendable {
     ///
     /// - Returns: False if the feed has ended, the task is cancelled or the node stops.
     package mutating func wait() async -> Bool {
-        var wakes = subscription?.wakes.makeAsyncIterator()
-        guard let subscription, await wakes?.next() != nil else { return false }
+        var wakeups = subscription?.wakeups.makeAsyncIterator()
+        guard let subscription, await wakeups?.next() != nil else { return false }
         feed.skip(through: subscription.takeUnreadStart())
         return true
     }

@@ -57,7 +57,7 @@ package struct FeedPager: Sendable {
 extension ErasedRecords {
     fileprivate init(_ erasure: Erasure, mesh: MeshID) {
         self.init(
-            erasure.targets, in: erasure.scope, upTo: (erasure.before, erasure.places.dots),
+            erasure.targets, in: erasure.scope, upTo: (erasure.before, erasure.cutoffs.dots),
             mesh: mesh)
     }
 
@@ -74,7 +74,7 @@ extension ErasedRecords {
             beforeMs: bounds.before,
             places: bounds.places.map {
                 Place(
-                    author: $0.author.node.description, life: String($0.author.life.value),
+                    author: $0.author.node.description, life: String($0.author.generation.value),
                     sequence: $0.sequence)
             })
     }
@@ -117,6 +117,6 @@ extension FeedEvent {
 
     private mutating func set(_ dot: Dot) {
         author = dot.author.node.description
-        (life, sequence) = (String(dot.author.life.value), dot.sequence)
+        (life, sequence) = (String(dot.author.generation.value), dot.sequence)
     }
 }

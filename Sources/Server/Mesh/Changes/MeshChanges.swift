@@ -15,12 +15,12 @@ public enum MeshChange: Sendable {
 ///
 /// Changes are read as they are consumed, so a slow consumer needs no memory and misses nothing.
 public struct MeshChanges: AsyncSequence, Sendable {
-    let readers: Readers
+    let readers: ReaderPool
     let reader: ChangeReader
 
     /// Reads the feed.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        fileprivate let readers: Readers
+        fileprivate let readers: ReaderPool
         fileprivate var reader: ChangeReader
         fileprivate var buffered: ArraySlice<MeshChange> = []
         fileprivate var isCaughtUp = false

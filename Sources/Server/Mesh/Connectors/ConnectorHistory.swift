@@ -11,7 +11,7 @@ struct ConnectorHistory: Sendable {
         let changedAt: Duration
         let retryingSince: Duration?
         /// False for a duplicate process's record until it changes, because it may be long stale.
-        let counts: Bool
+        let isRelevant: Bool
     }
 
     private var entries: [String: Entry] = [:]
@@ -30,11 +30,11 @@ struct ConnectorHistory: Sendable {
                 record: record,
                 changedAt: isSame ? last?.changedAt ?? now : now,
                 retryingSince: record.status?.state == .retrying ? last?.retryingSince ?? now : nil,
-                counts: !record.isSecondary || last.map { $0.counts || !isSame } == true)
+                isRelevant: !record.isSecondary || last.map { $0.isRelevant || !isSame } == true)
         }
         let statuses: [ConnectorStatus] = entries.values.compactMap(Self.retimed)
         var byName: [String: ConnectorFacts] = [:]
-        for (_, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.counts {
+        for (_, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.isRelevant {
             let name: String = "\(site)/\(entry.record.bridge)/\(entry.record.connector)"
             Self.add(
                 entry, to: &byName[name, default: ConnectorFacts(name: name, namespace: namespace)],

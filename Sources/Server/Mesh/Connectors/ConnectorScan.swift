@@ -15,12 +15,12 @@ struct ConnectorScan: Sendable {
     /// It searches the other namespaces for this long.
     private static let searchBudget = Duration.milliseconds(2)
     /// Every health request takes a step, so scans of other sites are limited to 1/20 of the time.
-    private static let restFactor: Int = 20
+    private static let pauseFactor: Int = 20
 
     private var histories: [Scope: ConnectorHistory] = [:]
     private var known: [Scope] = []
     private var unsearched: [Scope] = []
-    private var restsUntil = Duration.zero
+    private var pausedUntil = Duration.zero
 
     /// The connectors by site. Those of a sharded centre are listed under this server's shard.
     func facts(at store: StoreReader) -> [String: [ConnectorFacts]] {
@@ -44,8 +44,10 @@ struct ConnectorScan: Sendable {
             read(scope, in: store, now: clock.uptime)
         }
         let began: Duration = clock.uptime
-        guard own.ticket.isCentral, began >= restsUntil else { return }
-        defer { restsUntil = began + min(clock.uptime - began, Self.knownBudget) * Self.restFactor }
+        guard own.ticket.isCentral, began >= pausedUntil else { return }
+        defer {
+            pausedUntil = began + min(clock.uptime - began, Self.knownBudget) * Self.pauseFactor
+        }
         func scopes(areUsed: Bool) -> [Scope] {
             let used = Set(histories.keys.map(\.namespace) + [ConnectorKeys.defaultNamespace])
             return namespaces.filter { used.contains($0) == areUsed }.flatMap { namespace in

@@ -52,10 +52,10 @@ package struct ChannelReport: Sendable {
         rate = worker.meters[name]?.bytesPerSecond ?? 0
         var others: [(node: NodeID, line: ChannelProgress, milliseconds: UInt64)] = []
         for node in rollout.statuses.keys.sorted() where node != rollout.server.node {
-            guard let line = rollout.statuses[node]?.first(where: { $0.channel == name }) else {
+            guard let status = rollout.statuses[node]?.first(where: { $0.channel == name }) else {
                 continue
             }
-            others.append((node, line, times[node] ?? 0))
+            others.append((node, status, times[node] ?? 0))
         }
         self.others = others
     }

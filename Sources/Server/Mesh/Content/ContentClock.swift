@@ -33,7 +33,7 @@ struct ContentClock {
     }
 
     private var evidence: ScheduleClock.Evidence {
-        switch reading?.standing ?? .unchecked {
+        switch reading?.status ?? .unchecked {
         case .unchecked: .pending
         case .unconfirmed: .absent
         case .confirmed: .agreement

@@ -18,8 +18,8 @@ internal import Synchronization
 ///
 /// It passes the node's events to `ContentWorker`, and performs the effects that finish later:
 /// sending messages, writing records and running the probe.
-final class ContentLane: Sendable {
-    struct Surroundings: Sendable {
+final class ContentQueue: Sendable {
+    struct Dependencies: Sendable {
         let connection: @Sendable (UInt64) -> LinkConnection?
         let now: @Sendable () -> Instant
     }
@@ -30,8 +30,8 @@ final class ContentLane: Sendable {
         var servedValidity = Validity()
         var workerEvents = Counters<NodeEvent>()
         var exchangeEvents = Counters<ContentEvent>()
-        var farBytes: UInt64 = 0
-        var nearBytes: UInt64 = 0
+        var wanBytes: UInt64 = 0
+        var lanBytes: UInt64 = 0
         var isBusy = true
         var downloads: [Digest: UInt64] = [:]
     }
@@ -51,34 +51,34 @@ final class ContentLane: Sendable {
     private let isTickQueued = Atomic<Bool>(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
-    private let around: Surroundings
+    private let node: Dependencies
     private let queue = DispatchQueue(label: "mesh.content")
     private let worker: Mutex<ContentWorker>
     private let snapshot = Mutex(Snapshot())
     private let events = Mutex(Counters<NodeEvent>())
     /// Bounds the messages that wait on the queue.
-    private let backlog = Mutex(Backlog())
-    private let news = Mutex(ContentNews())
+    private let backlog = Mutex(InboundBacklog())
+    private let unread = Mutex(UnreadFeedRanges())
     private let clockReading = Mutex<ClockReading?>(nil)
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
 
-    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, around: Surroundings)
+    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, node: Dependencies)
         throws
     {
         let closed = Flag()
         self.closed = closed
         self.writer = writer
-        self.around = around
+        self.node = node
         probeCommand = settings.probe
-        nextHeartbeat = Mutex(around.now())
+        nextHeartbeat = Mutex(node.now())
         let records = ContentRecordReader(store: writer.reader, logger: logger) {
             closed.isSet.load(ordering: .relaxed)
         }
         worker = Mutex(
             try ContentWorker(
                 server: RolloutMember(writer.reader.fleet.certificate), settings: settings,
-                records: records, logger: logger, clock: around.now,
+                records: records, logger: logger, clock: node.now,
                 report: writer.reader.report(operation:error:)))
     }
 
@@ -94,9 +94,9 @@ final class ContentLane: Sendable {
     /// For metrics, by their stable names.
     var counters: [String: UInt64] {
         let last = snapshot.withLock { $0 }
-        var all = ["content_bytes_far": last.farBytes, "content_bytes_near": last.nearBytes]
-        let own = events.withLock { $0.named }
-        for part in [own, last.workerEvents.named, last.exchangeEvents.named] {
+        var all = ["content_bytes_far": last.wanBytes, "content_bytes_near": last.lanBytes]
+        let own = events.withLock { $0.byName }
+        for part in [own, last.workerEvents.byName, last.exchangeEvents.byName] {
             all.merge(part) { $0 + $1 }
         }
         return all
@@ -110,7 +110,7 @@ final class ContentLane: Sendable {
             if self.closed.isSet.load(ordering: .relaxed) { return }
             self.worker.withLock { worker in
                 body(&worker)
-                self.settle(&worker)
+                self.flush(&worker)
             }
         }
     }
@@ -123,7 +123,7 @@ final class ContentLane: Sendable {
             queue.async {
                 let result = Result {
                     try self.worker.withLock { worker in
-                        defer { self.settle(&worker) }
+                        defer { self.flush(&worker) }
                         return try body(&worker)
                     }
                 }
@@ -132,22 +132,24 @@ final class ContentLane: Sendable {
         }
     }
 
-    private func settle(_ worker: inout ContentWorker) {
-        let output = worker.settle()
+    private func flush(_ worker: inout ContentWorker) {
+        let output = worker.takeOutput()
         let next = Snapshot(
             served: output.served ?? served,
             servedValidity: output.served == nil ? servedValidity : Validity(),
             workerEvents: worker.events,
-            exchangeEvents: worker.exchange.counters, farBytes: worker.exchange.farBytes,
-            nearBytes: worker.exchange.nearBytes, isBusy: worker.isBusy,
+            exchangeEvents: worker.exchange.counters, wanBytes: worker.exchange.wanBytes,
+            lanBytes: worker.exchange.lanBytes, isBusy: worker.isBusy,
             downloads: worker.exchange.downloads.filter { worker.uploads[$0.key] == nil })
         // This comes before any probe starts, because a probe may request the release over HTTP.
         snapshot.withLock { current in
-            if current.servedValidity !== next.servedValidity { current.servedValidity.end() }
+            if current.servedValidity !== next.servedValidity {
+                current.servedValidity.invalidate()
+            }
             current = next
         }
-        for link in output.linksToClose { around.connection(link)?.close() }
-        for (link, messages) in output.messages { around.connection(link)?.send(messages) }
+        for link in output.linksToClose { node.connection(link)?.close() }
+        for (link, messages) in output.messages { node.connection(link)?.send(messages) }
         for work in output.background { start(work) }
     }
 
@@ -161,19 +163,20 @@ final class ContentLane: Sendable {
                     environment: ["MESH_CHANNEL": channel, "MESH_RELEASE": "\(number)"])
                 self.perform { $0.submit(.probed(channel: channel, run: run, outcome)) }
             }
-        case .report(let lines): report(lines)
+        case .report(let statuses): report(statuses)
         case .decide(let decision): writeEmptyRecord(decision.key, in: NamespacePolicy.scope)
         }
     }
 
-    private func report(_ lines: [ChannelProgress]) {
+    private func report(_ statuses: [ChannelProgress]) {
         let certificate = store.identity.certificate
         guard let key = try? ChannelProgress.key(of: certificate.node) else { return }
         let scope = Scope(
             namespace: ContentSpecification.statusNamespace,
             audience: .site(certificate.ticket.site))
         let write = Write(
-            .put, key, contentType: "application/octet-stream", body: ChannelProgress.encode(lines))
+            .put, key, contentType: "application/octet-stream",
+            body: ChannelProgress.encode(statuses))
         writer.write(WriteRequest(scope: scope, writes: [write])) { result in
             guard case .failure = result else { return }
             self.events.withLock { $0.add(.contentStatusUnwritten) }
@@ -190,7 +193,7 @@ final class ContentLane: Sendable {
 
     /// On a central server, writes the record by which sites know how recent their view is.
     private func sendHeartbeat(at now: Instant) {
-        let scope = Scope(namespace: ContentSpecification.freshNamespace, audience: .all)
+        let scope = Scope(namespace: ContentSpecification.heartbeatNamespace, audience: .all)
         guard nextHeartbeat.withLock({ $0 }) <= now,
             store.identity.certificate.allows(.govern, scope)
         else { return }
@@ -204,8 +207,8 @@ final class ContentLane: Sendable {
     func open() async {
         await withCheckedContinuation { (serving: CheckedContinuation<Void, Never>) in
             perform { worker in
-                let records = worker.records.readAll(at: self.around.now())
-                self.settle(&worker)
+                let records = worker.records.readAll(at: self.node.now())
+                self.flush(&worker)
                 serving.resume()
                 worker.submit(.records(records))
                 worker.refreshServed()
@@ -222,35 +225,35 @@ final class ContentLane: Sendable {
     }
 
     func linkUp(_ link: UInt64, _ certificate: Certificate) {
-        let isNear = certificate.ticket.site == store.identity.certificate.ticket.site
+        let isSameSite = certificate.ticket.site == store.identity.certificate.ticket.site
         perform {
-            $0.exchange.linkUp(link, self.store.fleet.state.current(certificate), isNear: isNear)
+            $0.exchange.linkUp(link, self.store.fleet.state.current(certificate), isLAN: isSameSite)
         }
     }
 
     func linkDown(_ link: UInt64) {
-        perform { $0.exchange.linkDown(link, now: self.around.now()) }
+        perform { $0.exchange.linkDown(link, now: self.node.now()) }
     }
 
     func linkProgressed(_ link: UInt64) {
-        perform { $0.exchange.progressed(link, now: self.around.now()) }
+        perform { $0.exchange.progressed(link, now: self.node.now()) }
     }
 
     func receive(_ bytes: [UInt8], from link: UInt64) {
         guard backlog.withLock({ $0.add(bytes.count, of: LinkID(link)) }) else {
             events.withLock { $0.add(.contentBacklogOverLimit) }
-            around.connection(link)?.close()
+            node.connection(link)?.close()
             return
         }
         perform { worker in
-            self.backlog.withLock { $0.take(bytes.count, of: LinkID(link)) }
-            var shelf = worker.shelf
-            worker.exchange.receive(bytes, from: link, &shelf, now: self.around.now())
+            self.backlog.withLock { $0.remove(bytes.count, of: LinkID(link)) }
+            var contentStore = worker.contentStore
+            worker.exchange.receive(bytes, from: link, &contentStore, now: self.node.now())
         }
     }
 
     /// Queues the repair of a file that a request found corrupt.
-    func suspect(file: Int, of manifest: Digest) {
+    func reportCorrupt(file: Int, of manifest: Digest) {
         let isFirst = suspects.withLock { suspects in
             defer { suspects[manifest, default: []].insert(file) }
             return suspects[manifest] == nil
@@ -275,22 +278,22 @@ final class ContentLane: Sendable {
     }
 
     /// Rereads the records, of which a revocation may have removed some. A burst shares one read.
-    func readAnew() {
+    func reloadRecords() {
         if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in
             self.isReloadQueued.store(false, ordering: .sequentiallyConsistent)
-            let records = worker.records.reload(at: self.around.now())
+            let records = worker.records.reload(at: self.node.now())
             worker.submit(.records(records))
         }
     }
 
     /// Reads new system records from the change feed. Application writes queue no work.
-    func changed(_ news: FeedNews) {
-        guard news.touchesMesh, self.news.withLock({ $0.add(news) }) else { return }
+    func changed(_ update: FeedUpdate) {
+        guard update.touchesMesh, self.unread.withLock({ $0.add(update) }) else { return }
         perform { worker in
             var records: [RolloutRecord] = []
-            for range in self.news.withLock({ $0.take() }) {
-                records += worker.records.read(range, at: self.around.now())
+            for range in self.unread.withLock({ $0.take() }) {
+                records += worker.records.read(range, at: self.node.now())
             }
             worker.submit(.records(records))
         }
@@ -317,7 +320,7 @@ final class ContentLane: Sendable {
                 worker.submit(.owns(owned))
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
-            self.sendHeartbeat(at: self.around.now())
+            self.sendHeartbeat(at: self.node.now())
         }
     }
 }
@@ -328,6 +331,6 @@ extension RolloutMember {
             node: certificate.node, site: certificate.ticket.site,
             groups: certificate.groups,
             isCoordinator: certificate.allows(.govern, NamespacePolicy.scope),
-            isPartition: certificate.ticket.partition != nil)
+            isShard: certificate.ticket.partition != nil)
     }
 }

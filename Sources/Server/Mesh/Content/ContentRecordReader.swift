@@ -15,7 +15,7 @@ struct ContentRecordReader {
     /// These are the namespaces that `decode` reads. The others grow with the fleet.
     private static let namespaces: Set<String> = [
         ContentSpecification.namespace, ContentSpecification.statusNamespace,
-        ContentSpecification.freshNamespace, NamespacePolicy.meshNamespace,
+        ContentSpecification.heartbeatNamespace, NamespacePolicy.meshNamespace,
     ]
 
     private let store: StoreReader
@@ -113,17 +113,17 @@ struct ContentRecordReader {
                 let earliest: UInt64 = rollbackTimes[signed.release] ?? .max
                 rollbackTimes[signed.release] = min(earliest, record.stamp.milliseconds)
             }
-            return signed.charter.stands
+            return signed.delegation.isTrusted
                 ? .release(signed)
                 : .retired(channel: signed.release.channel, signed.release.number)
         case ContentSpecification.statusNamespace:
             // A server may report only on itself.
             guard let node = ChannelProgress.node(of: record.key), node == version.dot.author.node,
-                let lines = try? ChannelProgress.decode(record.body)
+                let statuses = try? ChannelProgress.decode(record.body)
             else { return nil }
             statusTimes[node] = record.stamp.milliseconds
-            return .status(node, lines)
-        case ContentSpecification.freshNamespace:
+            return .status(node, statuses)
+        case ContentSpecification.heartbeatNamespace:
             // The logical part matters: after a clock ran ahead, many share their milliseconds.
             if let heartbeat, heartbeat.stamp >= record.stamp { return nil }
             heartbeat = (record.stamp, now)
@@ -136,27 +136,27 @@ struct ContentRecordReader {
 }
 
 /// The unread ranges of the change feed that contain writes to system namespaces.
-struct ContentNews {
-    private static let partsMax = 64
-    private var parts: [ClosedRange<FeedPosition>] = []
+struct UnreadFeedRanges {
+    private static let rangesMax = 64
+    private var ranges: [ClosedRange<FeedPosition>] = []
 
     /// - Returns: whether the list was empty, in which case the caller must schedule a read.
-    mutating func add(_ news: FeedNews) -> Bool {
+    mutating func add(_ update: FeedUpdate) -> Bool {
         defer {
             // At the limit the last range grows, and then includes application writes too.
-            if let last = parts.last,
-                last.upperBound == news.after || parts.count == Self.partsMax
+            if let last = ranges.last,
+                last.upperBound == update.after || ranges.count == Self.rangesMax
             {
-                parts[parts.count - 1] = last.lowerBound...news.through
+                ranges[ranges.count - 1] = last.lowerBound...update.through
             } else {
-                parts.append(news.after...news.through)
+                ranges.append(update.after...update.through)
             }
         }
-        return parts.isEmpty
+        return ranges.isEmpty
     }
 
     mutating func take() -> [ClosedRange<FeedPosition>] {
-        defer { parts = [] }
-        return parts
+        defer { ranges = [] }
+        return ranges
     }
 }

@@ -10,18 +10,18 @@ internal import MeshStore
 struct ContentRepairs {
     private static let retryDelay = Duration.seconds(60)
 
-    private let shelf: DiskShelf
+    private let contentStore: DiskContentStore
     private let logger: Logger
     private var running: [Digest: (meter: DownloadMeter, retryAt: Instant)] = [:]
 
-    init(shelf: DiskShelf, logger: Logger) {
-        self.shelf = shelf
+    init(contentStore: DiskContentStore, logger: Logger) {
+        self.contentStore = contentStore
         self.logger = logger
     }
 
     /// The manifests of the corrupt releases whose repair has not been tried recently.
     mutating func due(at now: Instant) -> [Digest] {
-        let damaged = shelf.damagedTrees
+        let damaged = contentStore.damagedTrees
         running = running.filter { damaged.contains($0.key) }
         return damaged.filter { (running[$0]?.retryAt ?? now) <= now }
     }
@@ -30,7 +30,8 @@ struct ContentRepairs {
     ///
     /// - Returns: whether this is new damage, and not another attempt.
     mutating func begin(_ manifest: Digest, suspects: Set<Int>, at now: Instant) -> Bool {
-        guard let count = TreeRepair(manifest, on: shelf)?.run(suspects: suspects), count > 0 else {
+        guard let count = TreeRepair(manifest, on: contentStore)?.run(suspects: suspects), count > 0
+        else {
             return false
         }
         let known = running[manifest]
@@ -38,19 +39,19 @@ struct ContentRepairs {
             known?.meter ?? DownloadMeter(manifest), now.advanced(by: Self.retryDelay)
         )
         guard known == nil || !suspects.isEmpty else { return false }
-        let channel = shelf.layout(manifest)?.manifest.channel ?? ""
+        let channel = contentStore.layout(manifest)?.manifest.channel ?? ""
         logger.log(
             .contentChanged, "Found missing or modified content files; repairing them",
             metadata: [
                 "content.channel": "\(channel)", "content.files": "\(count)",
-                "content.chunks": "\(shelf.damaged(manifest).count)",
+                "content.chunks": "\(contentStore.damaged(manifest).count)",
             ])
         return true
     }
 
     /// Records on disk what is still damaged, for the next process.
     func save(_ manifest: Digest) {
-        do throws(StoreError) { try TreeRepair(manifest, on: shelf)?.save() } catch {
+        do throws(StoreError) { try TreeRepair(manifest, on: contentStore)?.save() } catch {
             logger.log(
                 .contentChanged, "Could not record which content files are damaged",
                 metadata: ["error": "\(error)"])
@@ -61,7 +62,7 @@ struct ContentRepairs {
     mutating func damage(
         _ manifest: Digest, _ exchange: ContentExchange, at now: Instant
     ) -> ContentDamage? {
-        guard let files = TreeRepair(manifest, on: shelf)?.damagedFileCount, files > 0 else {
+        guard let files = TreeRepair(manifest, on: contentStore)?.damagedFileCount, files > 0 else {
             running[manifest] = nil
             return nil
         }

@@ -15,13 +15,13 @@ struct ContentScrubber {
     }
 
     /// Checks the next chunks if it is time, and returns their manifest if one is corrupt.
-    mutating func step(_ shelf: DiskShelf, at now: Instant) -> Digest? {
+    mutating func step(_ contentStore: DiskContentStore, at now: Instant) -> Digest? {
         guard nextRun <= now else { return nil }
         nextRun = now.advanced(by: .seconds(1))
-        let trees = shelf.wholeTrees
+        let trees = contentStore.completeTrees
         guard let first = trees.first else { return nil }
         let (manifest, chunk) = cursor ?? (first, 0)
-        let (next, corrupt) = shelf.scrub(manifest, from: chunk, budget: bytesPerSecond)
+        let (next, corrupt) = contentStore.scrub(manifest, from: chunk, budget: bytesPerSecond)
         if let next {
             cursor = (manifest, next)
         } else if let following = trees.first(where: { $0 > manifest }) {

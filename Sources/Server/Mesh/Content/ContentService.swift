@@ -30,27 +30,27 @@ package struct ContentService: Sendable {
     /// The most bytes of chunks in one upload or download request.
     package static let transferBytesMax = 8 << 20
 
-    let lane: ContentLane
+    let queue: ContentQueue
 
     // MARK: Reading
 
     /// The release that each channel serves now. Does no I/O.
-    package var served: [String: ServedChannel] { lane.served }
+    package var served: [String: ServedChannel] { queue.served }
 
     /// Returns a function that reports whether `served` is unchanged. Call this before reading it.
     package func watchServed() -> @Sendable () -> Bool {
-        { [validity = lane.servedValidity] in validity.holds }
+        { [validity = queue.servedValidity] in validity.isValid }
     }
 
     /// Opens a served file. If it is missing or has the wrong size, this starts its repair.
     package func open(_ file: ServedRelease.File) throws(ServedFileError) -> VerifiedFile {
-        try VerifiedFile(file, lane: lane)
+        try VerifiedFile(file, queue: queue)
     }
 
     /// The state of every channel, with the names of the servers and this server's clock.
     package func overview() async throws -> ContentOverview {
-        let store = lane.store
-        return try await lane.run { worker in
+        let store = queue.store
+        return try await queue.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
             for certificate in try store.certificates.latest() {
                 servers[certificate.node] = Self.server(store.fleet.state.current(certificate))
@@ -80,29 +80,31 @@ package struct ContentService: Sendable {
     }
 
     package func latest(_ channel: String) async throws -> SignedRelease? {
-        try await lane.run { $0.rollout.channels[channel]?.catalog.latest }
+        try await queue.run { $0.rollout.channels[channel]?.catalog.latest }
     }
 
     package func release(
         _ number: ReleaseNumber, of channel: String
     ) async throws -> SignedRelease? {
-        try await lane.run { $0.rollout.channels[channel]?.catalog[number] }
+        try await queue.run { $0.rollout.channels[channel]?.catalog[number] }
     }
 
     package func manifest(_ manifest: Digest) async throws -> [UInt8]? {
-        try await lane.run { isWithdrawn(manifest, $0) ? nil : $0.shelf.manifestBytes(manifest) }
+        try await queue.run {
+            isWithdrawn(manifest, $0) ? nil : $0.contentStore.manifestBytes(manifest)
+        }
     }
 
     /// The files of a release that is stored or being downloaded.
     package func files(_ number: ReleaseNumber, of channel: String) async throws -> [Manifest.File]
     {
-        try await lane.run { worker -> [Manifest.File] in
+        try await queue.run { worker -> [Manifest.File] in
             guard let release = worker.rollout.channels[channel]?.catalog[number]?.release,
                 !isWithdrawn(release.manifest, worker)
             else {
                 throw ContentError.unknown("this server has no release \(number) of '\(channel)'")
             }
-            guard let layout = worker.shelf.layout(release.manifest) else {
+            guard let layout = worker.contentStore.layout(release.manifest) else {
                 throw ContentError.unknown(
                     "this server has removed the files of release \(number), or has not downloaded them"
                 )
@@ -113,14 +115,15 @@ package struct ContentService: Sendable {
 
     /// Stored chunks, concatenated; nil if one is missing or they exceed `transferBytesMax`.
     package func chunks(_ manifest: Digest, _ indexes: [Range<Int>]) async throws -> [UInt8]? {
-        try await lane.run { worker -> [UInt8]? in
-            guard !isWithdrawn(manifest, worker), let layout = worker.shelf.layout(manifest) else {
+        try await queue.run { worker -> [UInt8]? in
+            guard !isWithdrawn(manifest, worker), let layout = worker.contentStore.layout(manifest)
+            else {
                 return nil
             }
             var bytes: [UInt8] = []
             for index in indexes.joined() {
                 guard layout.chunks.indices.contains(index), bytes.count < Self.transferBytesMax,
-                    let chunk = worker.shelf.read(manifest, index)
+                    let chunk = worker.contentStore.read(manifest, index)
                 else { return nil }
                 bytes += chunk
             }
@@ -131,24 +134,25 @@ package struct ContentService: Sendable {
     /// Whether files were published to a group that this server's site has left.
     private func isWithdrawn(_ manifest: Digest, _ worker: ContentWorker) -> Bool {
         guard let release = worker.rollout.release(with: manifest) else { return false }
-        return lane.store.fleet.isWithdrawn(SignedRelease.scope(for: release.audience))
+        return queue.store.fleet.isWithdrawn(SignedRelease.scope(for: release.audience))
     }
 
     /// Checks every chunk that a channel serves, and starts repairing the corrupt ones.
     package func verify(_ channel: String) async throws -> (chunks: Int, damaged: Int) {
-        try await lane.run { worker -> (chunks: Int, damaged: Int) in
+        try await queue.run { worker -> (chunks: Int, damaged: Int) in
             guard let manifest = worker.rollout.channels[channel]?.activeManifest,
-                let layout = worker.shelf.layout(manifest)
+                let layout = worker.contentStore.layout(manifest)
             else { throw ContentError.unknown("this server serves no release of '\(channel)'") }
-            let (rest, corrupt) = worker.shelf.scrub(manifest, from: 0, budget: .max)
-            let misshapen = TreeRepair(manifest, on: worker.shelf)?.misshapenFiles ?? []
+            let (rest, corrupt) = worker.contentStore.scrub(manifest, from: 0, budget: .max)
+            let mismatched =
+                TreeRepair(manifest, on: worker.contentStore)?.filesWithWrongMetadata ?? []
             worker.repair(manifest)
             guard rest == nil else {
                 throw StoreError.unusable(
                     "could not open the files: the server is short of file descriptors or memory; try again"
                 )
             }
-            return (layout.chunks.count, max(corrupt.count, misshapen.count))
+            return (layout.chunks.count, max(corrupt.count, mismatched.count))
         }
     }
 
@@ -158,16 +162,19 @@ package struct ContentService: Sendable {
     package func prune(
         _ channel: String, isDryRun: Bool
     ) async throws -> [(release: Release, freedBytes: UInt64)] {
-        try await lane.run { worker -> [(release: Release, freedBytes: UInt64)] in
+        try await queue.run { worker -> [(release: Release, freedBytes: UInt64)] in
             guard worker.rollout.channels[channel] != nil else {
                 throw ContentError.unknown("there is no channel '\(channel)'")
             }
             let releases = worker.rollout.evictable(at: worker.time).filter {
                 $0.channel == channel
             }
-            let freed = ShelfSpace(worker.shelf).freed(byRemoving: releases.map(\.manifest))
+            let freed = ContentSpace(worker.contentStore).freed(
+                byRemoving: releases.map(\.manifest))
             if !isDryRun {
-                let folders: [String] = releases.compactMap { worker.shelf.folder($0.manifest) }
+                let folders: [String] = releases.compactMap {
+                    worker.contentStore.folder($0.manifest)
+                }
                 worker.evict(releases)
                 for folder in folders where FileManager.default.fileExists(atPath: folder) {
                     throw StoreError.unusable("could not remove \(folder); check the disk")
@@ -185,7 +192,7 @@ package struct ContentService: Sendable {
     package func beginPublication(
         _ encoded: [UInt8], manifest bytes: [UInt8]
     ) async throws -> [Range<Int>] {
-        try await lane.run { worker -> [Range<Int>] in
+        try await queue.run { worker -> [Range<Int>] in
             let signed = try verified(encoded)
             try Self.check(manifest: bytes, of: signed.release)
             try Self.checkNumber(signed, worker)
@@ -199,9 +206,9 @@ package struct ContentService: Sendable {
 
     /// Stores uploaded chunks, which are concatenated in the order of their indexes.
     package func insert(_ manifest: Digest, _ indexes: [Range<Int>], bytes: [UInt8]) async throws {
-        try await lane.run { worker in
-            var shelf = worker.shelf
-            guard let layout = shelf.layout(manifest) else {
+        try await queue.run { worker in
+            var contentStore = worker.contentStore
+            guard let layout = contentStore.layout(manifest) else {
                 throw ContentError.unknown("no upload of this manifest is in progress; start again")
             }
             var rest = bytes[...]
@@ -214,7 +221,8 @@ package struct ContentService: Sendable {
                     throw ContentError.refused("the request body ends inside chunk \(index)")
                 }
                 let chunk = Array(rest.prefix(size))
-                guard worker.exchange.insert(manifest, index, bytes: chunk, shelf: &shelf) else {
+                guard worker.exchange.insert(manifest, index, bytes: chunk, store: &contentStore)
+                else {
                     throw ContentError.refused(
                         "chunk \(index) does not match its hash, or could not be written to disk")
                 }
@@ -225,11 +233,11 @@ package struct ContentService: Sendable {
 
     /// Publishes a release whose files have all been uploaded.
     package func commitPublication(_ encoded: [UInt8]) async throws -> ReleaseNumber {
-        let (signed, isKnown) = try await lane.run { worker -> (SignedRelease, Bool) in
+        let (signed, isKnown) = try await queue.run { worker -> (SignedRelease, Bool) in
             let signed = try verified(encoded)
             let release = signed.release
             try Self.checkNumber(signed, worker)
-            guard worker.shelf.isWhole(release.manifest) else {
+            guard worker.contentStore.isComplete(release.manifest) else {
                 let missing = worker.exchange.missing(release.manifest)
                 throw ContentError.incomplete(missing.reduce(0) { $0 + $1.count })
             }
@@ -237,7 +245,7 @@ package struct ContentService: Sendable {
             return (signed, known == signed)
         }
         if !isKnown { try await write(signed) }
-        try await lane.run { $0.endUploads(through: signed.release) }
+        try await queue.run { $0.endUploads(through: signed.release) }
         return signed.release.number
     }
 
@@ -246,7 +254,7 @@ package struct ContentService: Sendable {
         guard let latest = try await latest(channel) else {
             throw ContentError.unknown("there is no channel '\(channel)'")
         }
-        guard let rollback = latest.back else {
+        guard let rollback = latest.rollback else {
             throw ContentError.refused(
                 "release \(latest.release.number) has no pre-signed rollback; name a release and pass the publish keys with --keys"
             )
@@ -257,12 +265,12 @@ package struct ContentService: Sendable {
 
     private func verified(_ bytes: [UInt8]) throws -> SignedRelease {
         let signed: SignedRelease
-        do throws(ContentRefusal) {
-            signed = try SignedRelease(decoding: bytes, root: lane.store.identity.root)
+        do throws(ReleaseError) {
+            signed = try SignedRelease(decoding: bytes, root: queue.store.identity.root)
         } catch {
             throw ContentError.refused("the release is invalid: \(error)")
         }
-        guard signed.charter.stands else {
+        guard signed.delegation.isTrusted else {
             throw ContentError.refused(
                 "the channel's publish keys were authorised by retired root keys; run 'meshctl content rotate' and publish again"
             )
@@ -275,7 +283,7 @@ package struct ContentService: Sendable {
             bytes.count == Int(release.manifestBytes)
         else { throw ContentError.refused("the manifest does not match the signed release") }
         let manifest: Manifest
-        do throws(ContentRefusal) { manifest = try Manifest(decoding: bytes) } catch {
+        do throws(ReleaseError) { manifest = try Manifest(decoding: bytes) } catch {
             throw ContentError.refused("the manifest is invalid: \(error)")
         }
         guard manifest.channel == release.channel, manifest.byteCount == release.totalBytes,
@@ -299,7 +307,7 @@ package struct ContentService: Sendable {
     private func write(_ signed: SignedRelease) async throws {
         let release = signed.release
         let scope = SignedRelease.scope(for: release.audience)
-        guard lane.store.fleet.certificate.allows(.read, scope) else {
+        guard queue.store.fleet.certificate.allows(.read, scope) else {
             throw ContentError.refused(
                 "this server does not replicate \(scope); publish through a central server")
         }
@@ -307,11 +315,11 @@ package struct ContentService: Sendable {
             .put, try SignedRelease.key(release.channel, release.number),
             contentType: ContentSpecification.contentType, body: signed.encoded)
         do {
-            _ = try await lane.writer.write(WriteRequest(scope: scope, writes: [write]))
+            _ = try await queue.writer.write(WriteRequest(scope: scope, writes: [write]))
         } catch StoreError.exists {
             throw ContentError.notNewer(highest: release.number)
         }
         // The caller's next request must see the release, whether or not the feed has shown it.
-        try await lane.run { $0.submit(.records([.release(signed)])) }
+        try await queue.run { $0.submit(.records([.release(signed)])) }
     }
 }

@@ -11,7 +11,7 @@ public struct ContentSettings: Sendable {
     /// The releases kept per channel if space allows, including the active one and its rollback.
     public var keep = 3
     /// How long to wait for the site's other servers before activating a downloaded release.
-    public var patience = Duration.seconds(60)
+    public var peerTimeout = Duration.seconds(60)
     /// The bytes per second that the background check for corruption reads.
     public var scrubBytes = 2 << 20
     /// A shell command that exits with 0 if a newly activated release works; nil for none.
@@ -23,7 +23,7 @@ public struct ContentSettings: Sendable {
     package var exchange = ContentTuning()
 
     /// Whether a time of day, as `hh:mm`, is within `hours`.
-    func isOpen(at time: String) -> Bool {
+    func allowsDownload(at time: String) -> Bool {
         guard let hours else { return true }
         return hours.from <= hours.to
             ? (hours.from..<hours.to).contains(time) : time >= hours.from || time < hours.to

@@ -27,7 +27,7 @@ struct ContentWorker {
         var background: [Background] = []
     }
 
-    let shelf: DiskShelf
+    let contentStore: DiskContentStore
     var exchange: ContentExchange
     var records: ContentRecordReader
     private(set) var rollout: ContentRollout
@@ -50,21 +50,21 @@ struct ContentWorker {
         logger: Logger, clock: @escaping @Sendable () -> Instant,
         report: @escaping (_ operation: String, any Error) -> Void
     ) throws {
-        let shelf = try DiskShelf(
+        let contentStore = try DiskContentStore(
             root: settings.directory, reserve: settings.reserve, report: report)
-        self.shelf = shelf
+        self.contentStore = contentStore
         self.settings = settings
         self.records = records
         self.logger = logger
         self.clock = clock
         exchange = ContentExchange(tuning: settings.exchange, now: clock())
-        repairs = ContentRepairs(shelf: shelf, logger: logger)
+        repairs = ContentRepairs(contentStore: contentStore, logger: logger)
         scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock())
         rollout = ContentRollout(
             server: server,
             settings: RolloutSettings(
-                keep: settings.keep, peerTimeout: settings.patience,
-                hasProbe: settings.probe != nil), disk: shelf.storedChannels)
+                keep: settings.keep, peerTimeout: settings.peerTimeout,
+                hasProbe: settings.probe != nil), disk: contentStore.storedChannels)
         refreshServed()
     }
 
@@ -93,17 +93,19 @@ struct ContentWorker {
             let all = records.readAll(at: time.monotonic)
             submit(.records(all))
         }
-        exchange.farBytesPerSecond = settings.bytesPerSecond
-        exchange.isFarOpen = isWithinHours(time.local)
+        exchange.wanBytesPerSecond = settings.bytesPerSecond
+        exchange.isWANOpen = isWithinHours(time.local)
         exchange.tick(time.monotonic)
         measureDownloads()
         submit(.tick(sitePeers: sitePeers, fleet: fleet))
-        if let corrupt = scrubber.step(shelf, at: time.monotonic) { repair(corrupt) }
+        if let corrupt = scrubber.step(contentStore, at: time.monotonic) { repair(corrupt) }
         for manifest in repairs.due(at: time.monotonic) { repair(manifest) }
-        for manifest in shelf.damagedTrees { reportDamage(manifest) }
+        for manifest in contentStore.damagedTrees { reportDamage(manifest) }
     }
 
-    func isWithinHours(_ local: String) -> Bool { settings.isOpen(at: String(local.suffix(5))) }
+    func isWithinHours(_ local: String) -> Bool {
+        settings.allowsDownload(at: String(local.suffix(5)))
+    }
 
     private mutating func measureDownloads() {
         let previous = meters
@@ -127,25 +129,26 @@ struct ContentWorker {
             guard exchange.progress(manifest) == nil else { break }
             // The audience may have grown, so every peer is told again.
             exchange.forget(manifest)
-            exchange.holds(manifest, audience: audience)
-        case .download(let release, let base): want(release, base: base)
+            exchange.markComplete(manifest, audience: audience)
+        case .download(let release, let base): download(release, base: base)
         case .cancelDownload(let manifest):
             exchange.forget(manifest)
-            shelf.dropUnfinished(manifest)
-        case .mark(let channel, let marker, let number): shelf.mark(channel, marker, number: number)
+            contentStore.dropUnfinished(manifest)
+        case .mark(let channel, let marker, let number):
+            contentStore.mark(channel, marker, number: number)
         case .activate(let release): return activate(release)
         case .deactivate(let channel):
-            shelf.deactivate(channel)
+            contentStore.deactivate(channel)
             refreshServed()
         case .prune(let channel, let retention):
             for manifest in retention.dropped { exchange.forget(manifest) }
-            shelf.collect(
+            contentStore.prune(
                 channel, keeping: retention.manifests, numbers: retention.releases,
                 sparesUnfinished: retention.keepsPartial)
             refreshServed()
         case .probe(let channel, let number, let run):
             output.background.append(.probe(channel: channel, number, run: run))
-        case .report(let lines): output.background.append(.report(lines))
+        case .report(let statuses): output.background.append(.report(statuses))
         case .decide(let decision): output.background.append(.decide(decision))
         case .notice(let channel, let number, let notice):
             if notice == .activated { refreshServed() }
@@ -157,7 +160,7 @@ struct ContentWorker {
 
     private func activate(_ release: Release) -> RolloutInput {
         do throws(StoreError) {
-            try shelf.activate(release.channel, release.number, manifest: release.manifest)
+            try contentStore.activate(release.channel, release.number, manifest: release.manifest)
             return .activated(channel: release.channel, error: nil)
         } catch {
             return .activated(channel: release.channel, error: "\(error)")
@@ -167,7 +170,8 @@ struct ContentWorker {
     mutating func refreshServed() {
         var served: [String: ServedChannel] = [:]
         for (name, channel) in rollout.channels {
-            served[name] = ServedChannel(name, channel, shelf: shelf, trees: servedTrees)
+            served[name] = ServedChannel(
+                name, channel, contentStore: contentStore, trees: servedTrees)
         }
         let releases = served.values.flatMap { [$0.active] + $0.previous }
         servedTrees = Dictionary(releases.map { ($0.tree.manifest, $0.tree) }) { tree, _ in tree }
@@ -177,9 +181,9 @@ struct ContentWorker {
     // MARK: The exchange
 
     /// Performs the exchange's effects, and returns everything that `ContentQueue` has to do.
-    mutating func settle() -> Output {
+    mutating func takeOutput() -> Output {
         while true {
-            for manifest in shelf.takeFound() { repair(manifest) }
+            for manifest in contentStore.takeNewlyDamaged() { repair(manifest) }
             let effects = exchange.takeEffects()
             if effects.isEmpty { break }
             for effect in effects { handle(effect) }
@@ -209,9 +213,9 @@ struct ContentWorker {
         uploads[manifest] ?? rollout.release(with: manifest)
     }
 
-    private mutating func want(_ release: Release, base: Digest?) {
+    private mutating func download(_ release: Release, base: Digest?) {
         let now = now
-        exchange.want(
+        exchange.startDownload(
             release.manifest, byteCount: Int(release.manifestBytes), audience: release.audience,
             old: base, now: now)
     }
@@ -219,7 +223,7 @@ struct ContentWorker {
     /// Tells the exchange which chunks are on disk already.
     private mutating func beginTransfer(_ manifest: Digest) {
         let now = now
-        exchange.began(manifest, shelf, now: now)
+        exchange.startChunks(manifest, contentStore, now: now)
     }
 
     private mutating func allocate(_ manifest: Digest, _ bytes: [UInt8]) {
@@ -237,16 +241,18 @@ struct ContentWorker {
     }
 
     private mutating func complete(_ manifest: Digest) {
-        guard let release = release(with: manifest), shelf.layout(manifest) != nil else { return }
+        guard let release = release(with: manifest), contentStore.layout(manifest) != nil else {
+            return
+        }
         do throws(StoreError) {
-            try shelf.finish(manifest)
+            try contentStore.finish(manifest)
         } catch StoreError.busy {
             // A chunk that was counted as present has turned out to be corrupt.
             return beginTransfer(manifest)
         } catch {
             return abort(manifest, "\(error)")
         }
-        exchange.holds(manifest, audience: release.audience)
+        exchange.markComplete(manifest, audience: release.audience)
         repairs.save(manifest)
         refreshServed()
         reportDamage(manifest)
@@ -268,14 +274,14 @@ struct ContentWorker {
     ///
     /// - Parameter suspects: the files that a request found damaged.
     mutating func repair(_ manifest: Digest, suspects: Set<Int> = []) {
-        guard shelf.isWhole(manifest) else { return }
+        guard contentStore.isComplete(manifest) else { return }
         if repairs.begin(manifest, suspects: suspects, at: now) { events.add(.contentDamaged) }
-        let corrupt = shelf.damaged(manifest)
+        let corrupt = contentStore.damaged(manifest)
         if let release = release(with: manifest),
             !corrupt.elementsEqual(exchange.missing(manifest).joined())
         {
             exchange.forget(manifest)
-            want(release, base: nil)
+            download(release, base: nil)
             beginTransfer(manifest)
         }
         repairs.save(manifest)
@@ -284,7 +290,7 @@ struct ContentWorker {
     }
 
     private mutating func reportDamage(_ manifest: Digest) {
-        guard let channel = shelf.layout(manifest)?.manifest.channel else { return }
+        guard let channel = contentStore.layout(manifest)?.manifest.channel else { return }
         let damage = repairs.damage(manifest, exchange, at: now)
         submit(.damaged(channel: channel, manifest: manifest, damage))
     }
@@ -307,13 +313,13 @@ struct ContentWorker {
     /// and then as few old releases of any channel as it takes.
     private mutating func store(_ id: Digest, _ bytes: [UInt8], channel: String) throws(StoreError)
     {
-        let space = ShelfSpace(shelf)
+        let space = ContentSpace(contentStore)
         // `begin` reports an invalid manifest.
         if let manifest = try? Manifest(decoding: bytes), space.shortfall(of: manifest, id: id) > 0
         {
-            let kept = Set(uploads.keys).union([id, rollout.channels[channel]?.downloading ?? id])
+            let inUse = Set(uploads.keys).union([id, rollout.channels[channel]?.downloading ?? id])
             do {
-                for old in try shelf.dropUnfinished(of: channel, except: kept) {
+                for old in try contentStore.dropUnfinished(of: channel, except: inUse) {
                     exchange.forget(old)
                 }
             } catch { throw .unusable("cannot remove an unfinished release: \(error)") }
@@ -321,7 +327,7 @@ struct ContentWorker {
             let chosen = space.evictions(for: manifest, id: id, among: candidates.map(\.manifest))
             evict(Array(candidates.prefix(chosen.count)))
         }
-        try shelf.begin(id, bytes, channel: channel)
+        try contentStore.begin(id, bytes, channel: channel)
     }
 
     // MARK: Uploads
@@ -332,17 +338,17 @@ struct ContentWorker {
     mutating func beginUpload(
         _ release: Release, manifest bytes: [UInt8]
     ) throws(StoreError) -> [Range<Int>] {
-        if shelf.isWhole(release.manifest) {
+        if contentStore.isComplete(release.manifest) {
             // The publisher may have intact copies of chunks that are corrupt here.
             repair(release.manifest)
         } else {
             if let manifest = try? Manifest(decoding: bytes),
-                ShelfSpace(shelf).shortfall(of: manifest, id: release.manifest) > 0
+                ContentSpace(contentStore).shortfall(of: manifest, id: release.manifest) > 0
             {
                 endUploads(through: release)
             }
             try store(release.manifest, bytes, channel: release.channel)
-            want(release, base: rollout.channels[release.channel]?.activeManifest)
+            download(release, base: rollout.channels[release.channel]?.activeManifest)
             beginTransfer(release.manifest)
         }
         uploads[release.manifest] = release
@@ -359,7 +365,7 @@ struct ContentWorker {
                 continue
             }
             exchange.forget(manifest)
-            shelf.dropUnfinished(manifest)
+            contentStore.dropUnfinished(manifest)
         }
         reportUploads(of: published.channel)
     }

@@ -32,7 +32,7 @@ struct DownloadMeter {
         }
         let obstacle = DownloadObstacle(manifest, in: exchange)
         // Each change of the reason writes a status record, so a short pause is not reported.
-        let patience: Duration = obstacle == .unanswered ? .seconds(30) : .seconds(2)
-        stall = now.since(advancedAt ?? now) >= patience ? obstacle.description : nil
+        let threshold: Duration = obstacle == .unanswered ? .seconds(30) : .seconds(2)
+        stall = now.since(advancedAt ?? now) >= threshold ? obstacle.description : nil
     }
 }

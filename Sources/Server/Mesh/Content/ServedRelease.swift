@@ -14,13 +14,15 @@ package struct ServedChannel: Sendable {
     /// Nil if the channel has no active release on disk.
     ///
     /// - Parameter trees: those in use so far, whose files need not be verified again.
-    init?(_ name: String, _ rollout: ChannelRollout, shelf: DiskShelf, trees: [Digest: ServedTree])
-    {
-        let damaged = shelf.damagedFiles
+    init?(
+        _ name: String, _ rollout: ChannelRollout, contentStore: DiskContentStore,
+        trees: [Digest: ServedTree]
+    ) {
+        let damaged = contentStore.damagedFiles
         var seen: Set<Digest> = []
         func release(_ number: ReleaseNumber, _ manifest: Digest) -> ServedRelease? {
-            guard seen.insert(manifest).inserted, let layout = shelf.layout(manifest),
-                let folder = shelf.folder(manifest)
+            guard seen.insert(manifest).inserted, let layout = contentStore.layout(manifest),
+                let folder = contentStore.folder(manifest)
             else { return nil }
             let tree = trees[manifest] ?? ServedTree(manifest, layout, folder: folder)
             return ServedRelease(number: number, tree: tree, damaged: damaged)
@@ -29,7 +31,7 @@ package struct ServedChannel: Sendable {
             let active = release(number, manifest)
         else { return nil }
         self.active = active
-        previous = shelf.activated(name).filter { rollout.keepsServing($0.number) }
+        previous = contentStore.activated(name).filter { rollout.keepsServing($0.number) }
             .compactMap { release($0.number, $0.manifest) }
     }
 }

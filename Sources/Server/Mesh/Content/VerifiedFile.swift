@@ -24,16 +24,16 @@ package struct VerifiedFile: Sendable {
 
     private let file: ServedRelease.File
     private let handle: ReleaseFile
-    private let lane: ContentLane
+    private let queue: ContentQueue
 
-    init(_ file: ServedRelease.File, lane: ContentLane) throws(ServedFileError) {
+    init(_ file: ServedRelease.File, queue: ContentQueue) throws(ServedFileError) {
         guard !file.isDamaged else { throw .damaged }
         let entry = file.tree.layout.manifest.files[file.index]
         do throws(ReleaseFile.Failure) {
             handle = try ReleaseFile(entry, at: file.tree.path(file.index))
-        } catch { throw Self.report(error, of: file, to: lane) }
+        } catch { throw Self.report(error, of: file, to: queue) }
         self.file = file
-        self.lane = lane
+        self.queue = queue
     }
 
     /// Whether the file is unchanged since it was last found intact. If not, call `verify`.
@@ -51,9 +51,9 @@ package struct VerifiedFile: Sendable {
     package func verify() async throws {
         guard file.byteCount <= Self.awaitedBytesMax else {
             // `check` has reported damage, and the next request repeats a check that could not run.
-            return lane.verifier.start(file.tree.path(file.index)) { _ = check() }
+            return queue.verifier.start(file.tree.path(file.index)) { _ = check() }
         }
-        if let error = await lane.verifier.run({ check() }) { throw error }
+        if let error = await queue.verifier.run({ check() }) { throw error }
     }
 
     private func check() -> ServedFileError? {
@@ -63,7 +63,7 @@ package struct VerifiedFile: Sendable {
             let stamp = try handle.verify()
             file.tree.stamps.withLock { $0[file.index] = stamp }
             return nil
-        } catch { return Self.report(error, of: file, to: lane) }
+        } catch { return Self.report(error, of: file, to: queue) }
     }
 
     /// Reads a range of at most `pieceBytes`.
@@ -84,15 +84,15 @@ package struct VerifiedFile: Sendable {
         _ cursor: inout ReleaseFile.Cursor
     ) throws(ServedFileError) -> ArraySlice<UInt8>? {
         do throws(ReleaseFile.Failure) { return try handle.read(&cursor, verified: stamp) } catch {
-            throw Self.report(error, of: file, to: lane)
+            throw Self.report(error, of: file, to: queue)
         }
     }
 
     private static func report(
-        _ failure: ReleaseFile.Failure, of file: ServedRelease.File, to lane: ContentLane
+        _ failure: ReleaseFile.Failure, of file: ServedRelease.File, to queue: ContentQueue
     ) -> ServedFileError {
         if case .unavailable(let reason) = failure { return .unavailable(reason) }
-        lane.suspect(file: file.index, of: file.tree.manifest)
+        queue.reportCorrupt(file: file.index, of: file.tree.manifest)
         return .damaged
     }
 }

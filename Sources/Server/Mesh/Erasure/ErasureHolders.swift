@@ -132,7 +132,7 @@ struct ErasureHolders {
             }
             return fleet.hasLost(scope, history: Certificate.newestFirst(history))
         }
-        guard partitions.isDivided, scope.soleSite(appSite: store.appSite) == nil else {
+        guard partitions.isSharded, scope.soleSite(appSite: store.appSite) == nil else {
             return all
         }
         let (map, home) = (partitions.map, partitions.home)

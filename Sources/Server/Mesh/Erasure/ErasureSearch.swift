@@ -11,7 +11,7 @@ struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
     /// The most log positions that are listed only as a precaution.
-    private static let optionalPlacesMax = 64
+    private static let optionalBoundsMax = 64
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -56,19 +56,20 @@ struct ErasureSearch {
         let start = ActivityLog.nowMilliseconds
         for scope in Set(scopes + [forced].compactMap(\.self)).sorted() {
             var matches = ErasurePreview.Matches(scope: scope.description)
-            var places = Places(lateAfter: start - min(start, ErasurePreview.clockSkewMsMax))
+            var bounds = LogBounds(lateAfter: start - min(start, ErasurePreview.clockSkewMsMax))
             try forEachMatch(in: scope) { key, versions in
                 unmatched.remove(key)
                 matches.keys += 1
                 if matches.keys <= Self.examplesMax { matches.examples.append(key.description) }
-                for version in versions { places.add(version) }
+                for version in versions { bounds.add(version) }
             }
             guard matches.keys > 0 || scope == forced else { continue }
-            let heads = try store.read { try $0.heads(in: scope, limit: Erasure.placesMax) }
-            let misdated: [Dot] = try writer.purges.misdatedPlaces(in: scope)
-            matches.places = try places.list(heads, misdated: misdated).map {
+            let heads = try store.read { try $0.heads(in: scope, limit: Erasure.cutoffsMax) }
+            let misdated: [Dot] = try writer.purges.misdatedDots(in: scope)
+            matches.places = try bounds.list(heads, misdated: misdated).map {
                 ErasurePreview.Place(
-                    node: $0.author.node.description, life: String($0.author.life.value, radix: 16),
+                    node: $0.author.node.description,
+                    life: String($0.author.generation.value, radix: 16),
                     sequence: $0.sequence)
             }
             found.append(matches)
@@ -105,7 +106,7 @@ struct ErasureSearch {
     }
 
     /// The log positions that make an erasure independent of the writers' clocks.
-    private struct Places {
+    private struct LogBounds {
         /// A later timestamp may lie past the erasure's time.
         let lateAfter: UInt64
         private var required: [Author: UInt64] = [:]
@@ -126,10 +127,10 @@ struct ErasureSearch {
         ///   - heads: Adds the writers' other generations, which no version vector names.
         ///   - misdated: Expired entries of unknown keys, which only archives and backups hold.
         func list(_ heads: [(log: LogName, head: LogHead)], misdated: [Dot]) throws -> [Dot] {
-            guard required.count <= Erasure.placesMax else {
+            guard required.count <= Erasure.cutoffsMax else {
                 throw Problem(
                     .limit,
-                    "more than \(Erasure.placesMax) writers have matching versions from the last minute or the future; select fewer keys"
+                    "more than \(Erasure.cutoffsMax) writers have matching versions from the last minute or the future; select fewer keys"
                 )
             }
             let nodes = Set(related.keys.map(\.node))
@@ -141,8 +142,8 @@ struct ErasureSearch {
                 + generations.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
             let all: [Dot] =
                 required.map { Dot(author: $0, sequence: $1) }
-                + optional.prefix(ErasureSearch.optionalPlacesMax) + misdated
-            return Context(Array(all.prefix(Erasure.placesMax))).dots
+                + optional.prefix(ErasureSearch.optionalBoundsMax) + misdated
+            return Context(Array(all.prefix(Erasure.cutoffsMax))).dots
         }
     }
 }

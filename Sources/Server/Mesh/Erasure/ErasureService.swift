@@ -42,7 +42,7 @@ package struct ErasureService: Sendable {
             throw Problem(
                 .erasureRefused, "the erasure is not signed by an operator of this mesh: \(error)")
         }
-        guard erasure.stands(under: root) else {
+        guard erasure.isValid(under: root) else {
             throw Problem(.erasureRefused, "the erasure is signed by a retired key")
         }
         // An erasure with a future time would also erase records that are not yet written.

@@ -9,7 +9,7 @@ internal import Synchronization
 /// Tracks the uploads in progress, to limit them and to keep the collector away from them.
 final class ActiveUploads: Sendable {
     static let countMax: Int = 16
-    private static let turnInterval: Duration = .milliseconds(20)
+    private static let pollInterval: Duration = .milliseconds(20)
 
     private let count = Mutex<Int>(0)
     private let keys = Mutex<Set<KeyName>>([])
@@ -32,7 +32,7 @@ final class ActiveUploads: Sendable {
     /// Waits until no other upload has locked the key.
     func lock(_ key: KeyName) async throws {
         while !keys.withLock({ $0.insert(key).inserted }) {
-            try await Task.sleep(for: Self.turnInterval)
+            try await Task.sleep(for: Self.pollInterval)
         }
     }
 

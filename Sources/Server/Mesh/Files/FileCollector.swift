@@ -16,14 +16,14 @@ internal import MeshTrust
 /// recovers the content of bare heads, which a revocation revived after their copy was deleted.
 struct FileCollector: Sendable {
     /// What a round has left to do in a scope, and when it first saw each copy in that state.
-    private struct Sightings {
+    private struct PendingCopies {
         var orphans: [FileCopy: Instant] = [:]
         var bareHeads: [FileCopy: Instant] = [:]
         /// The feed position before the last round, if that round left nothing to do.
         var settledAt: FeedPosition?
     }
 
-    private static let sightingsMax: Int = 10_000
+    private static let pendingMax: Int = 10_000
     /// The writer loads each chunk that it deletes.
     private static let deletionsPerWrite: Int = 16
 
@@ -35,7 +35,7 @@ struct FileCollector: Sendable {
 
     /// Runs until the task is cancelled. It is throttled because a round reads every marker.
     func run(on scheduler: some JobScheduler) async {
-        var sightings: [Scope: Sightings] = [:]
+        var pending: [Scope: PendingCopies] = [:]
         var wasMissing: Bool = false
         var centreSince: Instant?
         await scheduler.run(every: grace / 2, .throttled(factor: 20, limit: grace * 6)) {
@@ -44,20 +44,20 @@ struct FileCollector: Sendable {
             centreSince = hasCentre(node) ? centreSince ?? node.at : nil
             let online: Duration = centreSince.map(node.at.since) ?? .zero
             let scopes = try writableScopes()
-            let earlier: [Scope: Sightings] = exchange(&sightings, with: [:])
+            let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
-                let last: Sightings = earlier[scope] ?? Sightings()
+                let last: PendingCopies = earlier[scope] ?? PendingCopies()
                 // Without a sweep, missing files stay reported, and orphans restart their grace.
-                sightings[scope] = Sightings(bareHeads: last.bareHeads)
+                pending[scope] = PendingCopies(bareHeads: last.bareHeads)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
-                    sightings[scope] = try await sweep(scope, last, node: node, online: online)
+                    pending[scope] = try await sweep(scope, last, node: node, online: online)
                 } catch {
                     if Task.isCancelled { return }
                     store.report(operation: "free the space of deleted files", error: error)
                 }
             }
-            let isMissing: Bool = sightings.values.contains { scope in
+            let isMissing: Bool = pending.values.contains { scope in
                 scope.bareHeads.values.contains { node.at.since($0) >= grace }
             }
             if isMissing != wasMissing { engine.post(.maintenance(.fileContentMissing(isMissing))) }
@@ -69,7 +69,7 @@ struct FileCollector: Sendable {
 
     private func writableScopes() throws -> [Scope] {
         try store.scopes().filter { scope in
-            guard !scope.isOfMesh, !store.fleet.isWithdrawn(scope),
+            guard !scope.isBuiltIn, !store.fleet.isWithdrawn(scope),
                 let policy = try store.policies.current(of: scope.namespace)
             else { return false }
             return policy.merge == .register && policy.has(scope)
@@ -78,12 +78,12 @@ struct FileCollector: Sendable {
     }
 
     private func sweep(
-        _ scope: Scope, _ earlier: Sightings, node: NodeSnapshot, online: Duration
-    ) async throws -> Sightings {
+        _ scope: Scope, _ earlier: PendingCopies, node: NodeSnapshot, online: Duration
+    ) async throws -> PendingCopies {
         let position: FeedPosition = store.lastPosition
         if earlier.settledAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
-        var (waiting, next): (Sightings, [UInt8]?) = (Sightings(), FileCopy.markerPrefix)
+        var (waiting, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
         // An upload can fail without another write, so the feed would not show its end.
         var hasSkipped: Bool = false
         while let start = next {
@@ -99,14 +99,14 @@ struct FileCollector: Sendable {
                 let since: Instant? = earlier.orphans[orphan.copy]
                 if let since, isDue(orphan, since: since, node: node) {
                     try await delete(orphan.copy, from: parts)
-                } else if waiting.orphans.count < Self.sightingsMax {
+                } else if waiting.orphans.count < Self.pendingMax {
                     waiting.orphans[orphan.copy] = since ?? node.at
                 }
             }
             for file in page.bareHeads where isResponsible(in: scope, involved: file.collectors) {
                 let since: Instant = earlier.bareHeads[file.copy] ?? node.at
                 await recover(file, from: parts, since: since, node: node, online: online)
-                guard waiting.bareHeads.count < Self.sightingsMax else { continue }
+                guard waiting.bareHeads.count < Self.pendingMax else { continue }
                 waiting.bareHeads[file.copy] = since
             }
             await Task.yield()
@@ -162,16 +162,17 @@ struct FileCollector: Sendable {
         }
         return hasCentre(node) && (others.isEmpty || !node.peers.isEmpty)
             && others.allSatisfy { $0.site != site || $0.state == .alive }
-            && node.peers.allSatisfy { peer in peer.exchange.inStep.map { $0 > since } ?? false }
+            && node.peers.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false
+            }
     }
 
     /// A server without a link to the centre relies on all of its peers instead.
     private func hasSyncedWithCentre(since: Instant, node: NodeSnapshot) -> Bool {
-        let central: [PeerStatus] = node.peers.filter { $0.exchange.certificate.ticket.isCentral }
+        let central: [PeerStatus] = node.peers.filter { $0.syncState.certificate.ticket.isCentral }
         if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }
         let sources: [PeerStatus] = central.isEmpty ? node.peers : central
         return hasCentre(node) && !sources.isEmpty
-            && sources.allSatisfy { peer in peer.exchange.inStep.map { $0 > since } ?? false }
+            && sources.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false }
     }
 
     private func hasCentre(_ node: NodeSnapshot) -> Bool {

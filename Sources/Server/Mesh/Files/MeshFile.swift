@@ -15,7 +15,7 @@ public struct MeshFile: Sendable {
     let head: FileHead
     let copy: FileCopy
     let parts: FileParts
-    let readers: Readers
+    let readers: ReaderPool
 
     /// The length in bytes.
     public var size: Int { head.size }

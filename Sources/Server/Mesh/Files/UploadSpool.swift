@@ -46,10 +46,10 @@ struct UploadSpool {
 
     /// Returns the chunks in order, each once.
     mutating func nextChunk() throws -> [UInt8] {
-        let box: [UInt8] = try file.read(
+        let ciphertext: [UInt8] = try file.read(
             at: offset, count: FileHead.chunkBytes + SecretStream.overhead)
-        offset += box.count
-        guard let chunk = cipher?.decrypt(box)?.message else {
+        offset += ciphertext.count
+        guard let chunk = cipher?.decrypt(ciphertext)?.message else {
             throw MeshError(.storage, "the disk has corrupted the upload's temporary file")
         }
         return chunk

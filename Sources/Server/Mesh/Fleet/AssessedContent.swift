@@ -34,38 +34,38 @@ package struct AssessedContent: Sendable {
             guard let member = assessment.facts.content.members[server.id] else { continue }
             let health = assessment.health(of: server)
             for channel in health.channels {
-                guard var line = Self.line(channel, of: health.standing) else { continue }
-                line.stage = Self.stage(of: member, channel, in: reports[channel.channel])
+                guard var row = Self.row(channel, of: health.status) else { continue }
+                row.stage = Self.stage(of: member, channel, in: reports[channel.channel])
                 if server.id == assessment.facts.own.id {
-                    own[channel.channel] = line
+                    own[channel.channel] = row
                     continue
                 }
                 if channel.status != nil, let time = reportedAt[server.id] {
-                    line.toldSeconds =
+                    row.toldSeconds =
                         max(0, Double(overview.wallMilliseconds) - Double(time)) / 1000
                 }
-                others[channel.channel, default: []].append(line)
+                others[channel.channel, default: []].append(row)
             }
         }
     }
 
-    private static func line(
-        _ channel: ChannelHealth, of server: ServerStanding
+    private static func row(
+        _ channel: ChannelHealth, of server: ObservedServer
     ) -> ServerContentView? {
         let status = channel.status
         guard let target = status.map({ max($0.target, $0.active ?? $0.target) }) ?? channel.pending
         else { return nil }
-        var line = ServerContentView(
+        var row = ServerContentView(
             node: server.name, site: server.site, active: status?.active?.description,
             target: target.description,
-            phase: StableWord<ServerContentView>(rawValue: status?.phase.name ?? "unknown"),
-            bytesHere: status?.bytesHere ?? 0, bytesAll: status?.bytesAll ?? 0,
+            phase: StableCode<ServerContentView>(rawValue: status?.phase.name ?? "unknown"),
+            bytesHere: status?.storedBytes ?? 0, bytesAll: status?.totalBytes ?? 0,
             reason: status.flatMap { $0.reason.isEmpty ? nil : $0.reason }, toldSeconds: nil)
-        line.state = StableWord<ContentState>(rawValue: channel.state.rawValue)
-        line.intended = channel.intended?.description
-        line.reachable = server.state != .away
-        line.issue = channel.issue(of: server.fullName).map { HealthText($0).view }
-        return line
+        row.state = StableCode<ContentState>(rawValue: channel.state.rawValue)
+        row.intended = channel.intended?.description
+        row.reachable = server.state != .away
+        row.issue = channel.issue(of: server.fullName).map { HealthText($0).view }
+        return row
     }
 
     /// The server's stage, from 1, in the rollout that it works on or has yet to hear of.

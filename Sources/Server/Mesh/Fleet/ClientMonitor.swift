@@ -11,14 +11,14 @@ internal import Synchronization
 /// tokens, unusable URLs, invalid settings and repeated restarts.
 package final class ClientMonitor: Sendable {
     package enum Caller: Sendable {
-        case stranger, local
+        case unauthenticated, local
         case token(String)
         case expired(String)
         case revoked(String)
 
         fileprivate func flow(isWrite: Bool) -> RequestTally.Flow {
             switch self {
-            case .stranger, .revoked: RequestTally.Flow(token: nil, isWrite: isWrite)
+            case .unauthenticated, .revoked: RequestTally.Flow(token: nil, isWrite: isWrite)
             case .local: RequestTally.Flow(token: "", isWrite: isWrite)
             case .token(let name), .expired(let name):
                 RequestTally.Flow(token: name, isWrite: isWrite)
@@ -67,7 +67,7 @@ package final class ClientMonitor: Sendable {
             guard let failure else { return }
             let found: (cause: String?, token: String?) =
                 switch caller {
-                case .stranger, .local: (failure.code, nil)
+                case .unauthenticated, .local: (failure.code, nil)
                 case .token(let name): (failure.code, name)
                 case .expired(let name): ("token_expired", name)
                 case .revoked(let name): ("token_revoked", name)
@@ -101,11 +101,11 @@ package final class ClientMonitor: Sendable {
     }
 
     private func readTokens() throws {
-        let tokens: [(token: AppToken, issued: UInt64)] = try SiteTokens(store: store).ofApps()
+        let tokens: [(token: AppToken, issued: UInt64)] = try SiteTokens(store: store).appTokens()
         let now: UInt64 = store.milliseconds
         state.withLock { facts in
             facts.canTokensWrite = tokens.contains { token, _ in
-                token.stands(at: now) && token.canWrite
+                token.isValid(at: now) && token.canWrite
             }
             facts.tokens = tokens.filter { $0.token.expires > now }.map { token, issued in
                 let end: Duration = .milliseconds(token.expires)

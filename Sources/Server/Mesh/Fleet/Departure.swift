@@ -81,7 +81,7 @@ struct Departure: Sendable {
     private func requireEscrowOwnersLinked() async throws {
         let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
         let own: NodeID = store.identity.certificate.node
-        let absent = try store.deposits.wards().filter {
+        let absent = try store.escrowedKeys.owners().filter {
             $0 != own && !linked.contains($0) && !store.revoked.contains($0)
         }
         if absent.isEmpty { return }

@@ -10,7 +10,7 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Serves `meshctl why`: diagnoses a server, scope, namespace, address or connector by its name.
-struct WhyService {
+struct DiagnosisService {
     let store: StoreReader
     let survey: HealthSurvey
 
@@ -38,7 +38,7 @@ struct WhyService {
         for name in [subject, "\(store.appSite)/\(subject)"] {
             if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
         }
-        if survey.fleet.servers.contains(where: { $0.facts.standing.site == subject }) {
+        if survey.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
             throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
         }
         throw Problem(
@@ -58,7 +58,7 @@ struct WhyService {
 
     private func cause(in scope: Scope) throws -> HealthIssue {
         var facts = survey.assessment.facts
-        if facts.corruptRecords > 0 { facts.corruptRecords = try store.damageCount(in: scope) }
+        if facts.corruptRecords > 0 { facts.corruptRecords = try store.lostRecordCount(in: scope) }
         let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
         return Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
@@ -75,7 +75,7 @@ struct WhyService {
         }
         cause = diagnosis.includingIncidents(after: cause)
         let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
-        return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })
+        return WhyView(facts.status.name, cause, addresses: tried.map { AddressView($0) })
     }
 
     /// Reads the database, so a fault of this server's disk must be ruled out first.

@@ -75,7 +75,7 @@ package struct DiscardTransfer: Sendable {
             throw try JSONDecoder().decode(Problem.self, from: Data(reply.body))
         }
         let chunk: Chunk = try JSONDecoder().decode(Chunk.self, from: Data(reply.body))
-        guard let bytes = Self.cipher(key, Array(chunk.key))?.open(Array(chunk.box)) else {
+        guard let bytes = Self.cipher(key, Array(chunk.key))?.decrypt(Array(chunk.box)) else {
             throw Problem(.unanswered, "the response of \(target.ticket.node) cannot be decrypted")
         }
         return bytes
@@ -102,14 +102,14 @@ package struct DiscardTransfer: Sendable {
             try await Task.sleep(for: .seconds(60))
             state.export.withLock { if $0?.subject == next { $0 = nil } }
         }
-        return Chunk(key: Data(key.publicKey.array), box: Data(cipher.seal(bytes)))
+        return Chunk(key: Data(key.publicKey.array), box: Data(cipher.encrypt(bytes)))
     }
 
     private static func ephemeralKey() -> AgreementKey {
         AgreementKey(secret: Blake2b.hash(Sodium.random(32)).bytes)
     }
 
-    private static func cipher(_ own: AgreementKey, _ peer: [UInt8]) -> StorageSeal? {
-        Bytes32(peer).flatMap(own.agree).map { StorageSeal(Blake2b.hash($0.array).bytes) }
+    private static func cipher(_ own: AgreementKey, _ peer: [UInt8]) -> StorageCipher? {
+        Bytes32(peer).flatMap(own.agree).map { StorageCipher(Blake2b.hash($0.array).bytes) }
     }
 }

@@ -24,7 +24,7 @@ struct DownloadWaitLog: Sendable {
         }
         overdue = Set(waits.filter { $0.value.isOverdue(now: now) }.keys)
         if waits != last {
-            try store.notes.keep(.download, Self.name, value: Array(JSONEncoder().encode(waits)))
+            try store.notes.put(.download, Self.name, value: Array(JSONEncoder().encode(waits)))
         }
         stored = waits
     }

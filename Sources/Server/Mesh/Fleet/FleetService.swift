@@ -87,7 +87,7 @@ public struct FleetService: Sendable {
         let survey = try await survey()
         let assessment = survey.assessment
         let servers = survey.fleet.servers.filter { server in
-            site.map { server.facts.standing.site == $0 } ?? assessment.facts.observes(server.facts)
+            site.map { server.facts.status.site == $0 } ?? assessment.facts.observes(server.facts)
         }
         let results = servers.map { assessment.health(of: $0.facts) }
         let own = store.fleet.certificate.node
@@ -126,14 +126,14 @@ public struct FleetService: Sendable {
             + health.assessment.facts.unreachableNeighbours.views
         var view = DiscoveryView(
             node: ticket.node, isEnabled: surveyor.fleet.isDiscovering,
-            interfaces: log.interfaces.map { one in
+            interfaces: log.interfaces.map { entry in
                 .init(
-                    name: one.name, address: one.address, sent: one.sent, lost: one.lost,
-                    error: one.error, own: one.own, heard: one.heard,
-                    heardSeconds: one.last.map { survey.snapshot.at.since($0).seconds })
+                    name: entry.name, address: entry.address, sent: entry.sent, lost: entry.lost,
+                    error: entry.error, own: entry.own, heard: entry.received,
+                    heardSeconds: entry.lastReceived.map { survey.snapshot.at.since($0).seconds })
             },
             addresses: addresses(survey),
-            strangers: log.strangers.map {
+            strangers: log.rejected.map {
                 .init(host: $0.host, code: $0.code, reason: $0.reason, count: $0.count)
             },
             causes: issues.map(\.line))
@@ -143,7 +143,7 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try WhyService(store: store, survey: try await HealthSurvey(surveyor)).why(subject)
+        try DiagnosisService(store: store, survey: try await HealthSurvey(surveyor)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
@@ -163,7 +163,7 @@ public struct FleetService: Sendable {
         if let wanted, !isReadable(wanted.namespace) {
             throw Problem(.forbidden, "the token does not allow \(wanted.namespace):r")
         }
-        let digests = try store.consult { index in
+        let digests = try store.readDigests { index in
             try index.scopes().filter {
                 (wanted == nil || $0 == wanted) && isReadable($0.namespace)
                     && !store.fleet.isWithdrawn($0)
@@ -183,7 +183,8 @@ public struct FleetService: Sendable {
                     records: try store.liveCount(in: scope),
                     logs: logs.map {
                         LogView(
-                            node: $0.author.node.description, life: $0.author.life.description,
+                            node: $0.author.node.description,
+                            life: $0.author.generation.description,
                             frontier: $0.frontier)
                     })
             })
@@ -194,7 +195,7 @@ public struct FleetService: Sendable {
     /// The current members with that name, or else the former ones.
     static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
         let matches = survey.servers.filter {
-            $0.facts.standing.name == name || $0.facts.name == name
+            $0.facts.status.name == name || $0.facts.name == name
                 || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))
         }
         let members = matches.filter(\.facts.isMember)

@@ -18,7 +18,7 @@ struct FleetSurvey {
     }
 
     /// A replaced server's links come and go, so one that was heard this recently still runs.
-    private static let recently = Duration.seconds(60)
+    private static let recentPeriod = Duration.seconds(60)
 
     private let surveyor: FleetSurveyor
     private var store: StoreReader { surveyor.store }
@@ -71,7 +71,7 @@ struct FleetSurvey {
 
     var addresses: [AddressFacts] {
         snapshot.addresses.map { target in
-            var facts = AddressFacts(target.address.description, source: target.rung)
+            var facts = AddressFacts(target.address.description, source: target.source)
             (facts.node, facts.nodeName) = (target.node, name(of: target.node))
             facts.dials = target.dials
             (facts.failures, facts.lastFailure) = (target.failures, target.lastFailure)
@@ -84,12 +84,12 @@ struct FleetSurvey {
         var facts = DiscoveryFacts()
         (facts.isEnabled, facts.addresses) = (surveyor.isDiscovering, addresses)
         facts.missingInterfaces = log.missingInterfaces
-        facts.rejected = log.strangers.map { ($0.host, $0.code, $0.reason, $0.count) }
+        facts.rejected = log.rejected.map { ($0.host, $0.code, $0.reason, $0.count) }
         guard let began = log.began else { return facts }
         facts.interfaces = log.interfaces.map { used in
             var interface = DiscoveryFacts.Interface(used.name)
             (interface.sent, interface.error) = (used.sent, used.error)
-            interface.silence = snapshot.at.since(max(used.last ?? began, began))
+            interface.silence = snapshot.at.since(max(used.lastReceived ?? began, began))
             interface.linked = snapshot.peers
                 .filter { $0.origin.isLocal && $0.origin.interface == used.name }
                 .map(\.certificate.ticket.node)
@@ -102,7 +102,7 @@ struct FleetSurvey {
         let ticket = store.fleet.certificate.ticket
         var facts = ServerFacts(
             id: store.fleet.certificate.node,
-            standing: ServerStanding(
+            status: ObservedServer(
                 own: ticket.node, site: ticket.site, snapshot.reports, unsent: unsent))
         facts.isCentral = ticket.isCentral
         facts.port = UInt16(exactly: surveyor.listenPort).flatMap { $0 > 0 ? $0 : nil }
@@ -111,20 +111,20 @@ struct FleetSurvey {
 
     private func peer(_ certificate: Certificate, _ link: PeerStatus?) -> ServerFacts {
         let (id, ticket, now) = (certificate.node, certificate.ticket, snapshot.at)
-        let (member, exchange) = (snapshot.members[id], snapshot.exchanges[id])
-        let standing = ServerStanding(
+        let (member, exchange) = (snapshot.members[id], snapshot.syncStates[id])
+        let observed = ObservedServer(
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
             reports: snapshot.reports, node: id,
             isRevoked: store.revoked.contains(certificate),
             overdue: snapshot.overdue,
             undelivered: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
             now: now)
-        var facts = ServerFacts(id: id, standing: standing)
+        var facts = ServerFacts(id: id, status: observed)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherPartition = ticket.isCentral && !ticket.serves(site: store.site)
         facts.incompatibility = snapshot.discovery.outdated.reason(
             for: "\(ticket.site)/\(ticket.node)", at: now)
-        facts.syncAge = exchange?.inStep.map { now.since($0) }
+        facts.syncAge = exchange?.lastInSync.map { now.since($0) }
         (facts.clockOffset, facts.port) = (link?.clockOffset, member?.presence?.port)
         facts.keyRequests = snapshot.locked.filter { $0.certificate.node == id }
             .map { ($0.host, now.since($0.lastHeard)) }
@@ -135,7 +135,8 @@ struct FleetSurvey {
         }
         if let member, member.state == .left, member.presence?.status != .left {
             facts.runsAfterReplacement =
-                member.lastHeard.map { $0 > member.since && now.since($0) < Self.recently } ?? false
+                member.lastHeard.map { $0 > member.since && now.since($0) < Self.recentPeriod }
+                ?? false
         }
         return facts
     }

@@ -14,7 +14,7 @@ extension [HealthIssue] {
 
 extension HealthView {
     init(_ health: ServerHealth) {
-        var checks: [String: StableWord<HealthView>] = [:]
+        var checks: [String: StableCode<HealthView>] = [:]
         for check in HealthCheck.allCases {
             checks[check.rawValue] = health[check].map { .init(rawValue: $0.rawValue) }
         }
@@ -39,33 +39,33 @@ extension PeerView {
         _ server: FleetSurvey.Server, _ result: ServerHealth, in snapshot: NodeSnapshot, isOwn: Bool
     ) {
         let (ticket, facts) = (server.certificate.ticket, server.facts)
-        let standing = result.standing
+        let observed = result.status
         self.init(
             node: ticket.node, id: facts.id.description, site: ticket.site,
             role: ticket.isCentral ? "central" : "edge", groups: server.certificate.groups)
         health = facts.isMember ? HealthView(result) : nil
         content = result.channels.summary
-        behind = standing.lack?.count
-        (unsent, unsentSeconds) = (standing.unsent?.count, standing.unsent?.seconds)
-        diskFreeBytes = standing.report?.disk?.free
+        behind = observed.lag?.count
+        (unsent, unsentSeconds) = (observed.unsent?.count, observed.unsent?.seconds)
+        diskFreeBytes = observed.report?.disk?.free
         guard !isOwn else {
             (state, version) = (.own, meshVersion)
             return
         }
-        state = PeerState(rawValue: standing.state.rawValue) ?? .away
-        stateSeconds = standing.inStateFor?.seconds
+        state = PeerState(rawValue: observed.state.rawValue) ?? .away
+        stateSeconds = observed.inStateFor?.seconds
         switch facts.path {
         case .link(let address, let isLocal): path = "\(isLocal ? "lan" : "wan") \(address)"
         case .relay(let gateway) where state != .away: path = "via \(gateway ?? "neighbours")"
         case .relay, .absent: break
         }
         rttSeconds = (snapshot.members[facts.id]?.roundTrip ?? server.link?.roundTrip)?.seconds
-        behindSeconds = standing.lack?.age.seconds
+        behindSeconds = observed.lag?.age.seconds
         lastSyncSeconds = facts.syncAge?.seconds
         clockOffsetSeconds = facts.clockOffset?.seconds
-        version = standing.report?.program ?? snapshot.exchanges[facts.id]?.version
-        reportSeconds = standing.reportAge?.seconds
-        trouble = standing.troubles.map(\.name)
+        version = observed.report?.program ?? snapshot.syncStates[facts.id]?.version
+        reportSeconds = observed.reportAge?.seconds
+        trouble = observed.healthCodes.map(\.name)
     }
 }
 
@@ -83,8 +83,8 @@ extension SiteView {
         self.init(
             site: site.site, state: .init(rawValue: site.verdict.rawValue),
             stateSeconds: site.inVerdictFor?.seconds, servers: site.servers.count,
-            alive: site.alive, behind: site.lack?.count,
-            behindSeconds: site.lack?.age.seconds,
+            alive: site.alive, behind: site.lag?.count,
+            behindSeconds: site.lag?.age.seconds,
             versions: site.versions,
             trouble: trouble)
         (unsent, unsentSeconds) = (site.unsent?.count, site.unsent?.seconds)
@@ -105,7 +105,7 @@ extension AddressView {
 extension WhyView {
     init(_ subject: String, _ cause: HealthIssue, addresses: [AddressView] = []) {
         // The released codes are coarser than the issue codes.
-        let code: StableWord<WhyView> =
+        let code: StableCode<WhyView> =
             switch cause.code {
             case .inSync: .inStep
             case .behind, .unsent, .syncPending, .contentBehind: .behind

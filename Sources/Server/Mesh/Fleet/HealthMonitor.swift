@@ -14,7 +14,7 @@ private final class HealthMonitorState: Sendable {
     fileprivate let scopes = LastKnown<[(scope: Scope, records: Int)]>([])
     fileprivate let content = LastKnown(HealthMonitor.Content())
     fileprivate let certificateExpiry = Mutex<UInt64?>(nil)
-    fileprivate let obstacle = Mutex<(reason: String, since: Instant)?>(nil)
+    fileprivate let unready = Mutex<(reason: String, since: Instant)?>(nil)
     /// A hung read must not take one of the threads that answer requests.
     fileprivate let queue = DispatchQueue(label: "mesh.health")
 }
@@ -48,23 +48,23 @@ package struct HealthMonitor: Sendable {
 
     /// The newest facts that can be read. Requests report a read that fails.
     func refresh() async -> (StoredFacts, Content) {
-        await state.stored.result(read: readStored) { try await stall() }
+        await state.stored.result(read: readStored) { try await waitForStall() }
         await state.content.result(read: readContent) {
-            try await stall(orAfter: Self.contentTimeout)
+            try await waitForStall(orAfter: Self.contentTimeout)
         }
         return (state.stored.last, state.content.last)
     }
 
     /// Why the server is not ready, and since when.
-    var obstacle: (reason: String, since: Instant)? { state.obstacle.withLock { $0 } }
+    var unready: (reason: String, since: Instant)? { state.unready.withLock { $0 } }
 
-    func note(obstacle reason: String?) {
-        let since: Instant = obstacle?.since ?? clock.now
-        state.obstacle.withLock { $0 = reason.map { ($0, since) } }
+    func note(unready reason: String?) {
+        let since: Instant = unready?.since ?? clock.now
+        state.unready.withLock { $0 = reason.map { ($0, since) } }
     }
 
     func stored() async throws -> StoredFacts {
-        try await state.stored.value(read: readStored) { try await stall() }
+        try await state.stored.value(read: readStored) { try await waitForStall() }
     }
 
     /// The stored scopes with their live records.
@@ -72,14 +72,14 @@ package struct HealthMonitor: Sendable {
         try await state.scopes.value { _ in
             try await read { store in try store.scopes().map { ($0, try store.liveCount(in: $0)) } }
         } giveUp: {
-            try await stall()
+            try await waitForStall()
         }
     }
 
     /// - Parameter waitsIfBusy: whether to wait without a timeout unless the disk is stalled.
-    func content(isPatient: Bool) async throws -> Content {
+    func content(waitsIfBusy: Bool) async throws -> Content {
         try await state.content.value(read: readContent) {
-            try await stall(orAfter: isPatient ? nil : Self.contentTimeout)
+            try await waitForStall(orAfter: waitsIfBusy ? nil : Self.contentTimeout)
         }
     }
 
@@ -155,7 +155,7 @@ package struct HealthMonitor: Sendable {
     }
 
     /// Returns once the disk is known to be stalled, or after the timeout.
-    private func stall(orAfter timeout: Duration? = nil) async throws {
+    private func waitForStall(orAfter timeout: Duration? = nil) async throws {
         let began = ContinuousClock.now
         repeat {
             try await Task.sleep(for: .milliseconds(250))
@@ -163,8 +163,8 @@ package struct HealthMonitor: Sendable {
         } while await !reports(.diskStalled)
     }
 
-    private func reports(_ trouble: ServerReport.Trouble) async -> Bool {
-        await engine.snapshot().reports.own?.report.content.troubles.contains(trouble) == true
+    private func reports(_ code: ServerReport.HealthCode) async -> Bool {
+        await engine.snapshot().reports.own?.report.content.healthCodes.contains(code) == true
     }
 }
 

@@ -24,7 +24,7 @@ struct HealthSurvey: Sendable {
     /// - Parameter awaitsContent: whether the content must be current, however busy its queue is.
     init(_ surveyor: HealthSurveyor, awaitsContent: Bool = false) async throws {
         let monitor = surveyor.monitor
-        let current = try await monitor.content(isPatient: awaitsContent)
+        let current = try await monitor.content(waitsIfBusy: awaitsContent)
         let stored: StoredFacts = try await monitor.stored()
         await self.init(
             surveyor, stored: stored, current: current, certificates: stored.certificates)
@@ -67,7 +67,7 @@ struct HealthSurvey: Sendable {
         var facts = HealthFacts(own: fleet.own)
         (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
         if store.revoked.contains(certificate) {
-            facts.own.standing.state = .revoked
+            facts.own.status.state = .revoked
             facts.own.revocationReason =
                 stored.revocationReason(of: certificate)
                 ?? (RotationExpulsion.hasRetiredCertificate(store) ? RotationExpulsion.reason : nil)
@@ -75,13 +75,13 @@ struct HealthSurvey: Sendable {
         facts.peers = fleet.servers.map(\.facts)
         facts.peers.removeAll { $0.id == certificate.node }
         let revoked = stored.revoked(afterMilliseconds: wall - min(wall, vacancyMilliseconds))
-        for index in facts.peers.indices where facts.peers[index].standing.state == .revoked {
+        for index in facts.peers.indices where facts.peers[index].status.state == .revoked {
             facts.peers[index].wasRevokedRecently = revoked.contains(facts.peers[index].id)
         }
         (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
         (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
-        facts.isStockStranded = stored.stock.isStranded
-        facts.obstacle = surveyor.monitor.obstacle
+        facts.hasStrandedRights = stored.stock.isStranded
+        facts.notReady = surveyor.monitor.unready
         facts.directory = surveyor.directory
         facts.clients = surveyor.clients.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
@@ -94,14 +94,14 @@ struct HealthSurvey: Sendable {
         facts.connectors = stored.connectors.facts(at: store)
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
-        facts.unapproved = snapshot.waiting.map { (name($0.certificate), $0.remote) }
-        facts.keyHoldersWithoutCentre = snapshot.keepers.flatMap {
+        facts.unapproved = snapshot.unapproved.map { (name($0.certificate), $0.remote) }
+        facts.keyHoldersWithoutCentre = snapshot.keyHolders.flatMap {
             $0.isWithCentre ? nil : $0.count
         }
-        facts.reusedTickets = snapshot.doubles.map {
+        facts.reusedTickets = snapshot.reusedTickets.map {
             (name($0.second), $0.first.node, $0.second.node)
         }
-        (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasTwin)
+        (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasDuplicate)
         facts.forked = stored.forked.filter { !store.revoked.contains($0.node) }.map {
             author in
             fleet.servers.first { $0.facts.id == author.node }?.facts.name ?? "\(author)"
@@ -111,10 +111,11 @@ struct HealthSurvey: Sendable {
 
     /// If every linked peer has synced since the corruption, none of them has the lost records.
     private static func isRepairOver(_ surveyor: HealthSurveyor, _ snapshot: NodeSnapshot) -> Bool {
-        let sinceDamage = surveyor.fleet.store.statistics.sinceDamage ?? surveyor.clock.uptime
+        let sinceDamage =
+            surveyor.fleet.store.statistics.timeSinceCorruption ?? surveyor.clock.uptime
         return !snapshot.peers.isEmpty
             && snapshot.peers.allSatisfy { peer in
-                peer.exchange.inStep.map { snapshot.at.since($0) < sinceDamage } ?? false
+                peer.syncState.lastInSync.map { snapshot.at.since($0) < sinceDamage } ?? false
             }
     }
 

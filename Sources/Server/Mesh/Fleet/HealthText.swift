@@ -233,7 +233,7 @@ struct HealthText {
     }
 
     private var dialAdvice: String {
-        switch StableWord<WhyView>(rawValue: text(.cause, "")) {
+        switch StableCode<WhyView>(rawValue: text(.cause, "")) {
         case .dnsFailed: "check the name, this host's DNS servers and the WAN link"
         case .webServer:
             "sign in to the network's captive portal or have this host exempted, and check that the port is that of mesh.listen"

@@ -10,7 +10,7 @@ internal import MeshTrust
 /// Lists, shows and acknowledges incidents: recorded events, such as a restored disk or a cloned
 /// server, that may have lost or duplicated data.
 package struct IncidentService: Sendable {
-    private typealias Filed = (site: String, incident: Incident)
+    private typealias SiteIncident = (site: String, incident: Incident)
 
     /// The search for the keys of records that are gone reads this many keys of a scope.
     private static let searchedKeysMax: Int = 100_000
@@ -27,10 +27,10 @@ package struct IncidentService: Sendable {
         -> IncidentView
     {
         try await store.readers.perform {
-            let filed: Filed = try find(id, at: site)
-            let keys: [Incident.Item: RecordKey] = try keys(of: filed.incident)
-            var view: IncidentView = try view(filed)
-            view.records = filed.incident.items.map { item in
+            let entry: SiteIncident = try find(id, at: site)
+            let keys: [Incident.Item: RecordKey] = try keys(of: entry.incident)
+            var view: IncidentView = try view(entry)
+            view.records = entry.incident.items.map { item in
                 let mayRead: Bool = access.mayRead(item.scope.namespace, keys[item]?.utf8 ?? [])
                 return IncidentView.Record(
                     scope: item.scope.description, key: mayRead ? keys[item]?.description : nil,
@@ -43,19 +43,19 @@ package struct IncidentService: Sendable {
 
     package func acknowledge(_ id: String, site: String?) async throws(MeshError) -> IncidentView {
         try await store.readers.perform {
-            let filed: Filed = try find(id, at: site)
-            let request: WriteRequest? = try log.request(changing: filed.incident, at: filed.site) {
+            let entry: SiteIncident = try find(id, at: site)
+            let request: WriteRequest? = try log.request(changing: entry.incident, at: entry.site) {
                 guard var open = $0, open.acknowledgedAt == nil else { return nil }
                 open.acknowledgedAt = max(1, store.milliseconds)
                 return open
             }
             if let request { _ = try await writer.write(request) }
-            return try view(try find(id, at: filed.site))
+            return try view(try find(id, at: entry.site))
         }
     }
 
-    private func all(at site: String?) throws -> [Filed] {
-        if let site, !log.holds(site) {
+    private func all(at site: String?) throws -> [SiteIncident] {
+        if let site, !log.isWritable(site) {
             throw Problem(
                 .forbidden, "this server does not hold the site '\(site)'; ask the centre")
         }
@@ -66,12 +66,12 @@ package struct IncidentService: Sendable {
         }
     }
 
-    private func find(_ id: String, at site: String?) throws -> Filed {
-        let matches: [Filed] = try all(at: site).filter { $0.incident.id == id }
+    private func find(_ id: String, at site: String?) throws -> SiteIncident {
+        let matches: [SiteIncident] = try all(at: site).filter { $0.incident.id == id }
         guard
-            let filed = matches.first(where: { $0.incident.acknowledgedAt == nil }) ?? matches.first
+            let entry = matches.first(where: { $0.incident.acknowledgedAt == nil }) ?? matches.first
         else { throw Problem(.notFound, "there is no such incident (run: meshctl incidents)") }
-        return filed
+        return entry
     }
 
     /// An erased key is not found, because only stored records can supply one.
@@ -84,17 +84,17 @@ package struct IncidentService: Sendable {
                     keys[item] = key
                 }
             }
-            var needs: Needs = Needs()
+            var readSet: ReadSet = ReadSet()
             for dot in items.map(\.dot) {
-                needs.records[LogName(scope: scope, author: dot.author), default: []]
+                readSet.records[LogName(scope: scope, author: dot.author), default: []]
                     .append(dot.sequence...dot.sequence)
             }
-            for (held, _) in try store.read({ try $0.facts(needs) }).records.values.joined() {
+            for (held, _) in try store.read({ try $0.fetch(readSet) }).records.values.joined() {
                 match(held.record.key, at: held.dot)
             }
-            for kept in try DiscardedRecords(store).all(in: scope.namespace)
-            where kept.scope == scope {
-                match(kept.held.record.key, at: kept.held.dot)
+            for discarded in try DiscardedRecords(store).all(in: scope.namespace)
+            where discarded.scope == scope {
+                match(discarded.held.record.key, at: discarded.held.dot)
             }
             guard items.contains(where: { $0.keyHash != 0 && keys[$0] == nil }) else { continue }
             let stored: [[UInt8]] = try store.read {
@@ -106,10 +106,10 @@ package struct IncidentService: Sendable {
         return keys
     }
 
-    private func view(_ filed: Filed) throws -> IncidentView {
-        let incident: Incident = filed.incident
+    private func view(_ entry: SiteIncident) throws -> IncidentView {
+        let incident: Incident = entry.incident
         var view: IncidentView = IncidentView(
-            id: incident.id, kind: incident.kind.rawValue, site: filed.site,
+            id: incident.id, kind: incident.kind.rawValue, site: entry.site,
             server: try log.name(of: incident.server), count: incident.count,
             complete: incident.isCountComplete, noticed: incident.noticed,
             acknowledged: incident.acknowledgedAt, message: Self.message(incident.kind))

@@ -34,11 +34,12 @@ struct Inquiries {
     }
 
     /// The latest response to this server that the other server has signed itself.
-    func response(from certificate: Certificate) throws -> Inquiry.Answer? {
-        let key = try Inquiry.Answer.key(of: certificate.node, to: store.identity.certificate.node)
+    func response(from certificate: Certificate) throws -> Inquiry.Response? {
+        let key = try Inquiry.Response.key(
+            of: certificate.node, to: store.identity.certificate.node)
         let state = try store.get(key, in: Self.scope(of: certificate.ticket.site))
         let own = state?.versions.first { $0.dot.author.node == certificate.node }
-        return own.flatMap { try? Inquiry.Answer(decoding: $0.record.body) }
+        return own.flatMap { try? Inquiry.Response(decoding: $0.record.body) }
     }
 
     /// The authorised requests to this server that have no response yet.
@@ -50,25 +51,26 @@ struct Inquiries {
             store.reportTruncation(of: "diagnostic requests", at: Self.readMax)
         }
         return try states.flatMap(\.versions).compactMap { version in
-            let asker = version.dot.author.node
+            let requester = version.dot.author.node
             guard let inquiry = try? Inquiry(decoding: version.record.body),
-                try Inquiry.key(to: own, by: asker) == version.record.key,
-                try store.certificates.all(of: asker).contains(where: Self.maySend)
+                try Inquiry.key(to: own, by: requester) == version.record.key,
+                try store.certificates.all(of: requester).contains(where: Self.maySend)
             else { return nil }
             let now: UInt64 = store.milliseconds
             let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
             if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
             // A neighbour could write to that key, and so suppress the response.
-            let last = try store.get(Inquiry.Answer.key(of: own, to: asker), in: scope)?.versions
+            let last = try store.get(Inquiry.Response.key(of: own, to: requester), in: scope)?
+                .versions
                 .first { $0.dot.author.node == own }
-            let answer = last.flatMap { try? Inquiry.Answer(decoding: $0.record.body) }
-            return answer?.number == inquiry.number ? nil : (asker, inquiry)
+            let reply = last.flatMap { try? Inquiry.Response(decoding: $0.record.body) }
+            return reply?.number == inquiry.number ? nil : (requester, inquiry)
         }
     }
 
-    func respond(to asker: NodeID, with answer: Inquiry.Answer) async throws {
+    func respond(to requester: NodeID, with reply: Inquiry.Response) async throws {
         try await write(
-            Inquiry.Answer.key(of: store.identity.certificate.node, to: asker), answer.encoded,
+            Inquiry.Response.key(of: store.identity.certificate.node, to: requester), reply.encoded,
             of: store.site)
     }
 

@@ -16,7 +16,7 @@ struct IssueReporter: Sendable {
     func run() async {
         while !Task.isCancelled {
             surveyor.fleet.engine.post(.maintenance(.issues(await issues())))
-            surveyor.monitor.note(obstacle: await readiness.obstacle())
+            surveyor.monitor.note(unready: await readiness.unreadyReason())
             try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
         }
     }

@@ -40,7 +40,7 @@ private struct NodeMetrics {
     private var survey: FleetSurvey { health.fleet }
 
     func all() async -> [Metric] {
-        let isReady = await readiness.obstacle() == nil
+        let isReady = await readiness.unreadyReason() == nil
         let events = NodeSnapshot.zeros.merging(survey.snapshot.counters) { $1 }
         let process: [Metric] = [
             Metric(
@@ -63,7 +63,7 @@ private struct NodeMetrics {
 
     private func checks(_ own: ServerHealth) -> [Metric] {
         let codes: [HealthIssue.Code] =
-            ServerReport.Trouble.all.compactMap(\.code) + [
+            ServerReport.HealthCode.all.compactMap(\.code) + [
                 .revoked, .contentBehind, .contentFailed, .urlFailing, .requestsRefused,
                 .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
             ]
@@ -86,7 +86,7 @@ private struct NodeMetrics {
 
     private func replication() -> [Metric] {
         let snapshot = survey.snapshot
-        let syncAges = snapshot.peers.map { snapshot.at.since($0.exchange.inStep ?? $0.since) }
+        let syncAges = snapshot.peers.map { snapshot.at.since($0.syncState.lastInSync ?? $0.since) }
         return [
             .gauge("links", "Established links.", value: snapshot.peers.count),
             .gauge(
@@ -127,7 +127,7 @@ private struct NodeMetrics {
                 value: store.statistics.refusedJobs.load(ordering: .relaxed)),
             .counter(
                 "store_rotten_pages_total", "Database pages that failed their checksum.",
-                value: store.pages?.rottenPageCount ?? 0),
+                value: store.pages?.corruptPageCount ?? 0),
         ]
     }
 
@@ -174,7 +174,7 @@ private struct NodeMetrics {
             },
             gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
             gauge("site_behind_records", "Most records that a site's server lacks.") {
-                $0.lack?.count
+                $0.lag?.count
             },
             gauge("site_unsent_records", "Unsent records that a site last reported.") {
                 $0.unsent?.count
@@ -196,7 +196,7 @@ private struct NodeMetrics {
             ("store_records_ingested_total", "Records received from peers.", counts.ingested),
             ("store_signatures_total", "Commits signed.", counts.signatures),
             ("store_verifications_total", "Commit signatures verified.", counts.verifications),
-            ("store_damaged_total", "Records found corrupt.", counts.damaged),
+            ("store_damaged_total", "Records found corrupt.", counts.corrupt),
             ("store_forks_total", "Conflicting commits of one author.", counts.forks),
             (
                 "store_records_revoked_total", "Records discarded by a revocation.",
@@ -210,8 +210,11 @@ private struct NodeMetrics {
                 "undo_dropped_total", "Superseded records that a revocation can no longer restore.",
                 counts.undoDropped
             ),
-            ("store_seals_total", "Lineages of earlier starts that were sealed.", counts.sealed),
-            ("store_logs_forgotten_total", "Sealed logs that were deleted.", counts.logsForgotten),
+            (
+                "store_seals_total", "Lineages of earlier starts that were sealed.",
+                counts.summarised
+            ),
+            ("store_logs_forgotten_total", "Sealed logs that were deleted.", counts.logsRemoved),
             (
                 "store_rewritten_total", "Records written again after losing a fork.",
                 counts.rewritten
@@ -219,7 +222,7 @@ private struct NodeMetrics {
             (
                 "store_signed_again_total",
                 "Corrupt commits of this server that were rebuilt and signed again.",
-                counts.signedAgain
+                counts.resigned
             ),
             ("store_waiting_total", "Commits that waited for a dependency.", counts.waiting),
             (
@@ -237,7 +240,7 @@ private struct NodeMetrics {
             ),
             (
                 "store_contexts_cut_total", "Writes whose causal context was truncated.",
-                counts.contextsCut
+                counts.contextsTruncated
             ),
             (
                 "store_retries_reconciled_total", "Duplicate writes that were corrected.",

@@ -76,10 +76,10 @@ package struct RemoteInquiries: Sendable {
         defer { state.open.withLock { _ = $0.remove(target.node) } }
         try await Inquiries(writer: writer).send(inquiry, to: target)
         while ContinuousClock.now < deadline {
-            if let answer = try Inquiries(writer: writer).response(from: target),
-                answer.number == inquiry.number
+            if let response = try Inquiries(writer: writer).response(from: target),
+                response.number == inquiry.number
             {
-                return (answer.status, answer.body)
+                return (response.status, response.body)
             }
             try await Task.sleep(for: Self.pollInterval)
         }
@@ -95,16 +95,17 @@ package struct RemoteInquiries: Sendable {
     func respond(to changes: ChangeHub) async {
         // This fails only if the node is stopping.
         guard
-            let wakes = try? changes.subscribe(to: .records(namespaces: [Inquiry.namespace])).wakes
+            let wakeups = try? changes.subscribe(to: .records(namespaces: [Inquiry.namespace]))
+                .wakeups
         else { return }
-        for await _ in wakes {
-            for (asker, inquiry) in store.attempt(
+        for await _ in wakeups {
+            for (requester, inquiry) in store.attempt(
                 "read the centre's queries", { try Inquiries(writer: writer).pending() }) ?? []
             {
                 let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
-                let answer = Inquiry.Answer(number: inquiry.number, status: status, body: body)
+                let response = Inquiry.Response(number: inquiry.number, status: status, body: body)
                 await store.attempt("respond to the centre's query") {
-                    try await Inquiries(writer: writer).respond(to: asker, with: answer)
+                    try await Inquiries(writer: writer).respond(to: requester, with: response)
                 }
             }
             try? await Task.sleep(for: .milliseconds(250))
@@ -142,11 +143,11 @@ package struct RemoteInquiries: Sendable {
 
     /// As many of the last log lines as fit into a reply.
     private var logLines: LogLinesView {
-        var (lines, room) = ([String](), Record.bodyBytesMax / 2)
+        var (lines, bytesLeft) = ([String](), Record.bodyBytesMax / 2)
         let tail = fleet.inquiryState.logTail.withLock { $0 }
         for line in tail().reversed() {
-            room -= line.utf8.count
-            guard room > 0 else { break }
+            bytesLeft -= line.utf8.count
+            guard bytesLeft > 0 else { break }
             lines.append(line)
         }
         return LogLinesView(node: store.fleet.certificate.ticket.node, lines: lines.reversed())

@@ -36,12 +36,12 @@ package struct RemoteRights: Sendable {
 
     /// Prefers a server that can respond, which needs a working disk and version 0.4 or later.
     private func responder(among running: [NodeID]) async throws -> NodeID? {
-        let failing: Set<ServerReport.Trouble> = [.diskFull, .diskStalled, .diskReadOnly]
-        let reports: ReportBook = try await inquiries.fleet.survey().fleet.snapshot.reports
+        let failing: Set<ServerReport.HealthCode> = [.diskFull, .diskStalled, .diskReadOnly]
+        let reports: ReportTable = try await inquiries.fleet.survey().fleet.snapshot.reports
         let able: NodeID? = running.first { node in
             guard let report = reports.all[node]?.report.content else { return false }
             let version: [Int] = report.program.split(separator: ".").compactMap { Int($0) }
-            return failing.isDisjoint(with: report.troubles)
+            return failing.isDisjoint(with: report.healthCodes)
                 && !version.lexicographicallyPrecedes([0, 4])
         }
         return able ?? running.first

@@ -35,9 +35,9 @@ struct StoredFacts: Sendable {
         let log: IncidentLog = IncidentLog(store)
         forked = try store.logs.forkedAuthors().filter {
             try !incidents.acknowledgedForks.contains($0.node)
-                && log.holds(log.ticket(of: $0.node)?.site ?? store.site)
+                && log.isWritable(log.ticket(of: $0.node)?.site ?? store.site)
         }
-        corruptRecords = try store.damageCount(in: nil)
+        corruptRecords = try store.lostRecordCount(in: nil)
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()
         // There may be thousands of revocations, so they are reread only if this count changes.

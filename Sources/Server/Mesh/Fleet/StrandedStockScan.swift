@@ -27,13 +27,13 @@ struct StrandedStockScan: Sendable {
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
         waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
-            let own: UInt64 = CounterCell.Transfer.name(of: store.author.node)
+            let own: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)
             let scopes: [Scope] = try store.rights.counterScopes(of: store.appSite)
             if directory.isSuspended || scopes.contains(where: directory.isCatchingUp) {
                 current[own] = own
             }
             for node in directory.awaited {
-                current[CounterCell.Transfer.name(of: node)] = own
+                current[CounterCell.Transfer.shortID(of: node)] = own
             }
         }
         guard current != blockers || next <= now else { return }

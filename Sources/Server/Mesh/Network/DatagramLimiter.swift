@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// A token bucket that holds one second's worth. It drops floods before they cost any cryptography.
-struct Budget {
+struct DatagramLimiter {
     private let perSecond: Double
     private var tokens: Double
     private var last = ContinuousClock.now

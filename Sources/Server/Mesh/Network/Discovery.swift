@@ -17,7 +17,7 @@ final class Discovery: Sendable {
     /// An interface that comes up causes several notifications.
     private static let settlingTime: Duration = .milliseconds(200)
 
-    private let budget = Mutex(Budget(perSecond: 500))
+    private let limiter = Mutex(DatagramLimiter(perSecond: 500))
     private let history = Mutex(DiscoveryLog())
     private let identity: DataDirectory.Identity
     private let incarnation: Incarnation
@@ -55,8 +55,8 @@ final class Discovery: Sendable {
 
     func log(of beacons: BeaconPort) -> DiscoveryLog {
         var log: DiscoveryLog = history.withLock { $0 }
-        log.use(beacons.traffic)
-        log.forget(at: clock.now)
+        log.updateInterfaces(beacons.traffic)
+        log.expire(at: clock.now)
         return log
     }
 
@@ -64,7 +64,7 @@ final class Discovery: Sendable {
     var unloggedHosts: UInt64 { history.withLock { $0.overflow } }
 
     func rejected(_ host: String?, code: String, reason: String) {
-        history.withLock { $0.refuse(host ?? "?", code, reason: reason, at: clock.now) }
+        history.withLock { $0.recordRejection(host ?? "?", code, reason: reason, at: clock.now) }
     }
 
     /// - Returns: whether the server was not known to be outdated.
@@ -117,7 +117,7 @@ final class Discovery: Sendable {
     }
 
     private func verify(_ arrival: BeaconPort.Arrival) throws(BeaconRefusal) {
-        guard budget.withLock({ $0.take(at: ContinuousClock.now) }) else { throw .overBudget }
+        guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else { throw .overBudget }
         let beacon = try Beacon(decoding: arrival.bytes, mesh: identity.root.meshID) {
             identity.secrets[$0]?.beaconKey
         }
@@ -125,7 +125,7 @@ final class Discovery: Sendable {
         let isInRange: Bool = arrival.interface != nil || configuration.beaconTTL > 1
         if isInRange {
             let interface: String = arrival.interface ?? DiscoveryLog.routed
-            history.withLock { $0.hear(on: interface, isOwn: isOwn, at: clock.now) }
+            history.withLock { $0.recordBeacon(on: interface, isOwn: isOwn, at: clock.now) }
         }
         if isOwn {
             // Another process with this server's key is a clone, or a restored disk.

@@ -19,29 +19,29 @@ package struct DiscoveryLog: Sendable {
         /// This node's own beacons that looped back, which shows that multicast works on this host.
         package var own: UInt64 = 0
         /// Beacons from other nodes of the mesh.
-        package var heard: UInt64 = 0
-        package var last: Instant?
+        package var received: UInt64 = 0
+        package var lastReceived: Instant?
     }
 
     /// A host whose beacon or handshake was rejected.
-    package struct Stranger: Sendable {
+    package struct RejectedHost: Sendable {
         package let host: String
         /// A stable, machine-readable form of `reason`.
         package var code: String
         package var reason: String
         package var count: UInt64 = 0
-        package var last: Instant
+        package var lastSeen: Instant
     }
 
     /// The pseudo-interface for beacons that were routed from other networks.
     static let routed = "routed"
     /// At this limit, the host with the lowest count is evicted.
-    static let strangersMax = 32
+    static let rejectedMax = 32
     /// A host is forgotten this long after its last rejection.
-    static let strangerRest = Duration.seconds(600)
+    static let rejectedLifetime = Duration.seconds(600)
 
-    private var heard: [String: Interface] = [:]
-    package private(set) var strangers: [Stranger] = []
+    private var byInterface: [String: Interface] = [:]
+    package private(set) var rejected: [RejectedHost] = []
     /// The number of hosts that were evicted.
     package private(set) var overflow: UInt64 = 0
     /// Interfaces on which beacons are sent now.
@@ -52,46 +52,46 @@ package struct DiscoveryLog: Sendable {
     package var missingInterfaces: [String] = []
     var outdated: OutdatedPeers = OutdatedPeers()
 
-    mutating func hear(on interface: String, isOwn: Bool, at now: Instant) {
-        var entry = heard[interface, default: Interface(name: interface)]
+    mutating func recordBeacon(on interface: String, isOwn: Bool, at now: Instant) {
+        var entry = byInterface[interface, default: Interface(name: interface)]
         if isOwn {
             entry.own += 1
         } else {
-            entry.heard += 1
-            entry.last = now
+            entry.received += 1
+            entry.lastReceived = now
         }
-        heard[interface] = entry
+        byInterface[interface] = entry
     }
 
-    mutating func use(_ traffic: [BeaconPort.Traffic]) {
-        interfaces = traffic.map { one in
-            var interface = heard[one.name] ?? Interface(name: one.name)
-            (interface.address, interface.sent) = (one.address, one.sent)
-            (interface.lost, interface.error) = (one.lost, one.error)
+    mutating func updateInterfaces(_ traffic: [BeaconPort.Traffic]) {
+        interfaces = traffic.map { counts in
+            var interface = byInterface[counts.name] ?? Interface(name: counts.name)
+            (interface.address, interface.sent) = (counts.address, counts.sent)
+            (interface.lost, interface.error) = (counts.lost, counts.error)
             return interface
         }
-        if let far = heard[Self.routed] { interfaces.append(far) }
+        if let remote = byInterface[Self.routed] { interfaces.append(remote) }
     }
 
-    mutating func refuse(_ host: String, _ code: String, reason: String, at now: Instant) {
-        forget(at: now)
-        var place = strangers.firstIndex { $0.host == host && $0.code == code }
-        if place == nil, strangers.count >= Self.strangersMax {
+    mutating func recordRejection(_ host: String, _ code: String, reason: String, at now: Instant) {
+        expire(at: now)
+        var index = rejected.firstIndex { $0.host == host && $0.code == code }
+        if index == nil, rejected.count >= Self.rejectedMax {
             overflow += 1
-            let rarest = strangers.indices.min { strangers[$0].count < strangers[$1].count }
-            if let rarest { strangers.remove(at: rarest) }
+            let rarest = rejected.indices.min { rejected[$0].count < rejected[$1].count }
+            if let rarest { rejected.remove(at: rarest) }
         }
-        if place == nil {
-            place = strangers.count
-            strangers.append(Stranger(host: host, code: code, reason: reason, last: now))
+        if index == nil {
+            index = rejected.count
+            rejected.append(RejectedHost(host: host, code: code, reason: reason, lastSeen: now))
         }
-        guard let place else { return }
-        strangers[place].count += 1
-        (strangers[place].reason, strangers[place].last) = (reason, now)
+        guard let index else { return }
+        rejected[index].count += 1
+        (rejected[index].reason, rejected[index].lastSeen) = (reason, now)
     }
 
-    mutating func forget(at now: Instant) {
-        strangers.removeAll { now.since($0.last) > Self.strangerRest }
+    mutating func expire(at now: Instant) {
+        rejected.removeAll { now.since($0.lastSeen) > Self.rejectedLifetime }
     }
 }
 

@@ -17,10 +17,10 @@ internal import Synchronization
 /// Passes the events of TCP links to the engine, the content queue and the relay between shards.
 final class LinkHandler: Sendable {
     private let connections: LinkTable
-    private let backlog = Mutex(Backlog())
+    private let backlog = Mutex(InboundBacklog())
     private let store: StoreReader
     private let engine: EngineHandle
-    private let content: ContentLane
+    private let content: ContentQueue
     private let partitions: PartitionService
     private let discovery: Discovery
     private let configuration: MeshConfiguration
@@ -28,7 +28,7 @@ final class LinkHandler: Sendable {
     private let logger: Logger
 
     init(
-        _ connections: LinkTable, store: StoreReader, engine: EngineHandle, content: ContentLane,
+        _ connections: LinkTable, store: StoreReader, engine: EngineHandle, content: ContentQueue,
         partitions: PartitionService, discovery: Discovery, configuration: MeshConfiguration,
         counters: NodeCounters, logger: Logger
     ) {
@@ -59,7 +59,11 @@ final class LinkHandler: Sendable {
     func send(_ messages: [[UInt8]], on link: LinkID) { connections[link]?.send(messages) }
 
     func close(_ link: LinkID, reason: CloseReason) {
-        if reason.isOfGonePeer { connections[link]?.abort() } else { connections[link]?.close() }
+        if reason.isPeerUnreachable {
+            connections[link]?.abort()
+        } else {
+            connections[link]?.close()
+        }
     }
 
     /// Tells every peer that this server is stopping, and closes the links.
@@ -72,7 +76,7 @@ final class LinkHandler: Sendable {
 
     /// Frees the part of the backlog that a message took until the engine read it.
     func dequeued(_ byteCount: Int, from link: LinkID) {
-        backlog.withLock { $0.take(byteCount, of: link) }
+        backlog.withLock { $0.remove(byteCount, of: link) }
     }
 
     func dialFailed(_ address: Address, _ error: DialError) {
@@ -118,7 +122,9 @@ final class LinkHandler: Sendable {
         return LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
             isLocal: interface != nil,
-            isHere: interface.map { BeaconPort.isSegment($0, among: configuration.interfaces) }
+            isOnDiscoveryLAN: interface.map {
+                BeaconPort.isLAN($0, among: configuration.interfaces)
+            }
                 ?? false,
             interface: interface, host: connection.remote.flatMap(HostPort.host),
             datagramKey: Bytes32(Sodium.random(32)) ?? .zero, roundTrip: connection.roundTrip,
@@ -173,7 +179,7 @@ final class LinkHandler: Sendable {
         counters.count(.handshakeFailed)
         // A close without an error is a port scan, or a peer that has gone. A peer that was given
         // a root document will dial again.
-        if let error, error != .selfConnect, !error.isOfRoot {
+        if let error, error != .selfConnect, !error.isRootUpdate {
             let host: String? = connection.remote.flatMap(HostPort.host)
             discovery.rejected(host, code: error.cause.rawValue, reason: reason)
         }

@@ -20,7 +20,7 @@ extension MeshConfiguration {
 
 extension DataDirectory.Identity {
     /// The credentials that this server uses in a link's handshake.
-    var ofLinks: LinkIdentity {
+    var linkIdentity: LinkIdentity {
         LinkIdentity(
             certificate: certificate, key: linkKey, root: root, secrets: secrets,
             version: meshVersion)

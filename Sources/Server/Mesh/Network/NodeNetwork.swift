@@ -101,7 +101,7 @@ struct NodeNetwork: Sendable {
 
 /// Passes the failure detector's datagrams to the engine, at a limited rate.
 private final class DatagramReceiver: Sendable {
-    private let budget = Mutex(Budget(perSecond: 2000))
+    private let limiter = Mutex(DatagramLimiter(perSecond: 2000))
     private let engine: EngineHandle
     private let counters: NodeCounters
 
@@ -111,7 +111,7 @@ private final class DatagramReceiver: Sendable {
 
     func receive(_ datagram: [UInt8], from source: SocketAddress) {
         guard let host = HostPort.host(source) else { return counters.count(.datagramBadSource) }
-        guard budget.withLock({ $0.take(at: ContinuousClock.now) }) else {
+        guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else {
             return counters.count(.datagramOverBudget)
         }
         engine.post(.datagram(datagram, from: host))

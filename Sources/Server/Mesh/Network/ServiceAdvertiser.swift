@@ -9,7 +9,7 @@ internal import NIOPosix
 internal import Synchronization
 
 /// Advertises this server's HTTP API to applications on the LAN, by DNS-SD over multicast DNS.
-package final class ServiceOffer: Sendable {
+package final class ServiceAdvertiser: Sendable {
     private let own: Certificate
     private let interfaces: [String]?
     private let clock: NodeClock
@@ -19,7 +19,7 @@ package final class ServiceOffer: Sendable {
     private let responders = Mutex<[String: ServiceResponder]>([:])
     private let port = Mutex<BeaconPort?>(nil)
     /// Limits unicast replies. The responders limit multicast ones.
-    private let budget = Mutex(Budget(perSecond: 20))
+    private let limiter = Mutex(DatagramLimiter(perSecond: 20))
 
     /// The server's multicast DNS host name.
     package static func host(of server: Certificate) -> String {
@@ -31,7 +31,7 @@ package final class ServiceOffer: Sendable {
     }
 
     /// Starts or updates the advertisement. Unchanged values are not announced again.
-    package func offer(
+    package func advertise(
         port number: UInt16, at addresses: [IPAddress], isEncrypted: Bool
     ) async {
         guard !addresses.isEmpty || port.withLock({ $0 != nil }) else { return }
@@ -46,7 +46,7 @@ package final class ServiceOffer: Sendable {
     }
 
     /// Withdraws the advertisement and closes the socket.
-    package func end() async {
+    package func stop() async {
         announce([:])
         await port.withLock { $0 }?.close()
     }
@@ -89,15 +89,15 @@ package final class ServiceOffer: Sendable {
             (settings.port, settings.ttl) = (Int(ServiceResponder.port), 255)
             settings.interfaces = interfaces
             (settings.sendsFromPort, settings.byteCountMax) = (true, 9000)
-            let new = BeaconPort(group: loop, settings: settings) { self.heard($0) }
+            let new = BeaconPort(group: loop, settings: settings) { self.receive($0) }
             port = new
             return new
         }
     }
 
-    private func heard(_ arrival: BeaconPort.Arrival) {
+    private func receive(_ arrival: BeaconPort.Arrival) {
         // Only hosts on an attached network get a response, which prevents reflection attacks.
-        guard DNSQuery.isQuestion(arrival.bytes), let from = arrival.source.port,
+        guard DNSQuery.isQuery(arrival.bytes), let from = arrival.source.port,
             let interface = arrival.interface.map(Self.interface(labelled:))
         else { return }
         let effects = responders.withLock {
@@ -107,7 +107,8 @@ package final class ServiceOffer: Sendable {
     }
 
     private func perform(
-        _ effects: [ServiceResponder.Effect], on interface: String, to asker: SocketAddress? = nil
+        _ effects: [ServiceResponder.Effect], on interface: String,
+        to requester: SocketAddress? = nil
     ) {
         guard let port = port.withLock({ $0 }) else { return }
         let multicast: @Sendable ([UInt8]) -> Void = { bytes in
@@ -115,12 +116,12 @@ package final class ServiceOffer: Sendable {
         }
         for effect in effects {
             switch effect {
-            case .tell(let bytes, let delay) where delay == .zero: multicast(bytes)
-            case .tell(let bytes, let delay):
+            case .multicast(let bytes, let delay) where delay == .zero: multicast(bytes)
+            case .multicast(let bytes, let delay):
                 loop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) { multicast(bytes) }
             case .reply(let bytes):
-                if let asker, budget.withLock({ $0.take(at: ContinuousClock.now) }) {
-                    port.send(bytes, to: asker)
+                if let requester, limiter.withLock({ $0.take(at: ContinuousClock.now) }) {
+                    port.send(bytes, to: requester)
                 }
             }
         }

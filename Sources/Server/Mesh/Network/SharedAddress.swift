@@ -16,16 +16,16 @@ internal import MeshTrust
 /// Each poll asks `SharedAddressElection` what to do. The holder adds the address to an interface
 /// with a short lifetime and keeps renewing it, so the address disappears if the process dies.
 struct SharedAddress {
-    private static let pause = Duration.milliseconds(100)
+    private static let pollInterval = Duration.milliseconds(100)
     /// The address expires a second after its last renewal.
-    private static let renewal = 3
+    private static let pollsPerRenewal = 3
     /// A new holder announces the address at each of its first polls and less often afterwards,
     /// because the previous holder may still have been announcing it too.
     private static let (burstPolls, announcePeriod) = (20, 10)
     /// How long a server waits to learn the true state, after its start or after losing a link.
-    private static let firstPause = Duration.seconds(3)
+    private static let settlingTime = Duration.seconds(3)
     /// After failing to configure the address, a server leaves it to others for this long.
-    private static let longPause = Duration.seconds(30)
+    private static let failureBackoff = Duration.seconds(30)
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -35,13 +35,13 @@ struct SharedAddress {
     private let logger: Logger
     private let address: IPAddress
     private let text: String
-    private var duty: AddressDuty
+    private var election: SharedAddressElection
     private var held: InterfaceAddress?
-    private var looks = 0
-    private var barredUntil = ContinuousClock.now + firstPause
+    private var polls = 0
+    private var barredUntil = ContinuousClock.now + settlingTime
     /// When each server that is alive was first seen without a link to this one.
-    private var unlinked: [NodeID: ContinuousClock.Instant] = [:]
-    private var complaint: String?
+    private var unlinkedSince: [NodeID: ContinuousClock.Instant] = [:]
+    private var lastFailure: String?
 
     /// Returns nil if `text` is not an IP address.
     init?(
@@ -51,13 +51,13 @@ struct SharedAddress {
         guard let address = IPAddress(text) else { return nil }
         (self.address, self.text, self.writer, self.engine) = (address, text, writer, engine)
         (self.readiness, self.clock, self.logger) = (readiness, clock, logger)
-        duty = AddressDuty(of: writer.reader.fleet.certificate.node)
+        election = SharedAddressElection(of: writer.reader.fleet.certificate.node)
     }
 
     /// Takes part in the election until the task is cancelled.
-    mutating func share() async {
+    mutating func run() async {
         while !Task.isCancelled {
-            switch duty.decide(await view(), at: clock.now) {
+            switch election.decide(await view(), at: clock.now) {
             case .hold:
                 if hold() { break }
                 await store.attempt("release the shared address") {
@@ -68,14 +68,14 @@ struct SharedAddress {
                 await store.attempt("claim the shared address") {
                     try await SiteAddresses(writer: writer).claim(text)
                 }
-            case .leave: leave()
+            case .release: release()
             }
-            try? await Task.sleep(for: Self.pause)
+            try? await Task.sleep(for: Self.pollInterval)
         }
-        leave()
+        release()
     }
 
-    private mutating func view() async -> AddressDuty.View {
+    private mutating func view() async -> SharedAddressElection.View {
         let own = store.fleet.certificate.node
         let holder =
             store.attempt("read the holder of the shared address") {
@@ -83,36 +83,36 @@ struct SharedAddress {
             } ?? nil
         let isBarred = ContinuousClock.now < barredUntil
         if holder == own {
-            return AddressDuty.View(
-                holder: own, present: [own], isReady: true, isBarred: isBarred)
+            return SharedAddressElection.View(
+                holder: own, reachable: [own], isReady: true, isIneligible: isBarred)
         }
         let present = present(await engine.neighbours())
         if let holder, present.contains(holder) {
-            return AddressDuty.View(holder: holder, present: present, isReady: true)
+            return SharedAddressElection.View(holder: holder, reachable: present, isReady: true)
         }
         let addresses = store.attempt("read the site's addresses") {
             try SiteAddresses(writer: writer).all()
         }
-        let members = (addresses ?? [:]).filter { _, said in
-            said.urls.contains {
+        let members = (addresses ?? [:]).filter { _, advertised in
+            advertised.urls.contains {
                 $0.hasPrefix("http://\(text):") || $0.hasPrefix("https://\(text):")
             }
         }
-        return AddressDuty.View(
-            holder: holder, present: present.intersection(members.keys).union([own]),
-            isReady: await readiness.obstacle() == nil, isBarred: isBarred)
+        return SharedAddressElection.View(
+            holder: holder, reachable: present.intersection(members.keys).union([own]),
+            isReady: await readiness.unreadyReason() == nil, isIneligible: isBarred)
     }
 
     /// The live neighbours. One without a link counts only after `settlingTime`, because a killed
     /// server's link closes before the failure detector notices that it is dead.
     private mutating func present(_ neighbours: Neighbours) -> Set<NodeID> {
         let now = ContinuousClock.now
-        unlinked = unlinked.filter { neighbours.alive.contains($0.key) }
-        for node in neighbours.linked { unlinked[node] = nil }
+        unlinkedSince = unlinkedSince.filter { neighbours.alive.contains($0.key) }
+        for node in neighbours.linked { unlinkedSince[node] = nil }
         for node in neighbours.alive.subtracting(neighbours.linked) {
-            unlinked[node] = unlinked[node] ?? now
+            unlinkedSince[node] = unlinkedSince[node] ?? now
         }
-        let steady = unlinked.filter { now - $0.value > Self.firstPause }.keys
+        let steady = unlinkedSince.filter { now - $0.value > Self.settlingTime }.keys
         return neighbours.linked.intersection(neighbours.alive).union(steady)
     }
 
@@ -122,44 +122,44 @@ struct SharedAddress {
         guard let interface else {
             return cannotHold("no interface of this host is in that network")
         }
-        if held == nil || looks.isMultiple(of: Self.renewal) {
+        if held == nil || polls.isMultiple(of: Self.pollsPerRenewal) {
             do throws(InterfaceAddress.Refused) { try interface.renew() } catch {
-                let why = String(cString: strerror(error.code))
-                return cannotHold("\(why) (CAP_NET_ADMIN and CAP_NET_RAW are required)")
+                let reason = String(cString: strerror(error.code))
+                return cannotHold("\(reason) (CAP_NET_ADMIN and CAP_NET_RAW are required)")
             }
         }
         if held == nil {
-            (held, looks, complaint) = (interface, 0, nil)
+            (held, polls, lastFailure) = (interface, 0, nil)
             logger.log(
                 .addressTaken, "Acquired the site's shared address",
                 metadata: ["address": "\(text)"])
         }
-        if looks < Self.burstPolls || looks.isMultiple(of: Self.announcePeriod) {
+        if polls < Self.burstPolls || polls.isMultiple(of: Self.announcePeriod) {
             interface.announce()
         }
-        looks += 1
+        polls += 1
         return true
     }
 
-    private mutating func cannotHold(_ why: String) -> Bool {
-        (held, barredUntil) = (nil, .now + Self.longPause)
-        complain(why)
+    private mutating func cannotHold(_ reason: String) -> Bool {
+        (held, barredUntil) = (nil, .now + Self.failureBackoff)
+        logFailure(reason)
         return false
     }
 
-    private mutating func leave() {
+    private mutating func release() {
         guard let interface = held else { return }
         held = nil
         logger.log(
             .addressGiven, "Released the site's shared address",
             metadata: ["address": "\(text)"])
         // If this fails, the address expires within a second.
-        try? interface.drop()
+        try? interface.remove()
     }
 
     /// Logs a failure unless it repeats the previous one.
-    private mutating func complain(_ why: String) {
-        if complaint != why { logger.log(.addressFailed, "site.address: \(text): \(why)") }
-        complaint = why
+    private mutating func logFailure(_ reason: String) {
+        if lastFailure != reason { logger.log(.addressFailed, "site.address: \(text): \(reason)") }
+        lastFailure = reason
     }
 }

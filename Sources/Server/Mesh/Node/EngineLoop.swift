@@ -13,7 +13,7 @@ struct EngineLoop {
     let handle: EngineHandle
     let host: ServerHost
     let own: Certificate
-    let content: ContentLane
+    let content: ContentQueue
     let partitions: PartitionService
     let counters: NodeCounters
     let clock: NodeClock
@@ -80,10 +80,10 @@ struct EngineLoop {
     }
 
     private func publishMembership(_ engine: Engine) {
-        let roll = engine.membership.roll
+        let summary = engine.membership.summary
         let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
         if let reading = engine.clockReading(now: clock.now) { content.setClock(reading) }
-        content.tick(roll.neighbours, gone: roll.gone, owned: owned)
+        content.tick(summary.neighbours, gone: summary.departed, owned: owned)
         handle.post(.downloading(content.downloads))
     }
 
@@ -99,18 +99,18 @@ struct EngineLoop {
         let now: Instant = clock.now
         var counts: [String: UInt64] = counters.named
         counts.merge(host.network.counters) { $1 }
-        for more in [engine.counters.named, engine.membership.counters.named, content.counters] {
+        for more in [engine.counters.named, engine.membership.counters.byName, content.counters] {
             counts.merge(more, uniquingKeysWith: +)
         }
         return NodeSnapshot(
             at: now, peers: engine.peers, overdue: engine.overdue(at: now),
-            members: engine.membership.byNode, exchanges: engine.allExchanges,
+            members: engine.membership.byNode, syncStates: engine.syncStates,
             reports: engine.reports, clockError: engine.clockError,
-            clock: engine.clockReading(now: now), hasTwin: engine.hasTwin(now),
+            clock: engine.clockReading(now: now), hasDuplicate: engine.hasDuplicate(now),
             addresses: engine.addresses, gateway: engine.membership.gateway,
-            successor: engine.successor(of: own), doubles: engine.doubles,
-            waiting: engine.waitingBoxes(now), locked: engine.lockedServers(now),
-            keepers: engine.keepers, counters: counts, discovery: host.network.discoveryLog,
+            successor: engine.successor(of: own), reusedTickets: engine.reusedTickets,
+            unapproved: engine.unapprovedServers(now), locked: engine.lockedServers(now),
+            keyHolders: engine.keyHolders, counters: counts, discovery: host.network.discoveryLog,
             centre: engine.centreReach(now: now), unsent: engine.unsent(now: now),
             missing: engine.missing)
     }

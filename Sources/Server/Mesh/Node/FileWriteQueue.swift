@@ -4,7 +4,7 @@ internal import Dispatch
 internal import Synchronization
 
 /// Writes small files on a serial queue, so that the engine's thread never waits for the disk.
-final class FileLane: Sendable {
+final class FileWriteQueue: Sendable {
     private static let waitingMax = 256
 
     private let queue = DispatchQueue(label: "mesh.files")

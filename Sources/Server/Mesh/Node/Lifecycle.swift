@@ -23,7 +23,7 @@ final class Lifecycle: Sendable {
     var failure: (any Error)? { firstFailure.withLock { $0 } }
 
     /// This waits for a change of the identity files that is in progress.
-    var wantsRestart: Bool { restart.withLock { isDue($0) } }
+    var needsRestart: Bool { restart.withLock { isDue($0) } }
 
     /// The event loop asks this at each tick, so it never waits for the disk.
     var shouldStop: Bool {

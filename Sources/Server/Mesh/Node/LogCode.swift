@@ -98,11 +98,11 @@ package enum LogCode: String, CaseIterable, Sendable {
     case settingsWrong = "settings_wrong"
 
     /// The subsystems whose log levels can be set separately.
-    package enum Part: String, CaseIterable, Sendable {
+    package enum Subsystem: String, CaseIterable, Sendable {
         case links, trust, records, content, http, program
     }
 
-    package var part: Part {
+    package var subsystem: Subsystem {
         switch self {
         case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .seedWrong, .memberChanged,
             .clockCorrected, .addressTaken, .addressGiven, .addressFailed:
@@ -178,7 +178,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     }
 
     /// The metadata key that holds the code.
-    package static let field = "code"
+    package static let metadataKey = "code"
 }
 
 extension Logger {
@@ -188,7 +188,7 @@ extension Logger {
     ) {
         log(
             level: code.level, message(),
-            metadata: metadata().merging([LogCode.field: "\(code.rawValue)"]) { $1 })
+            metadata: metadata().merging([LogCode.metadataKey: "\(code.rawValue)"]) { $1 })
     }
 }
 
@@ -201,7 +201,7 @@ extension Notice {
         case .revoked: .revoked
         case .ticketUsedTwice: .ticketUsedTwice
         case .waitsForApproval: .approvalWanted
-        case .keyHanded: .keyHanded
+        case .keyReleased: .keyHanded
         case .gatewayBypassed: .gatewayBypassed
         case .gatewayRestored: .gatewayRestored
         case .keepAliveShortened: .keepAliveShortened

@@ -12,7 +12,7 @@ package struct NodeControl: Sendable {
     package func pingEngine() async { _ = await engine.neighbours() }
 
     /// Why applications should use another server; nil if this one is ready.
-    package func obstacle() async -> String? { await readiness.obstacle() }
+    package func unreadyReason() async -> String? { await readiness.unreadyReason() }
 
     /// Starts an anti-entropy round with every peer.
     package func syncNow() { engine.post(.syncNow) }

@@ -51,9 +51,11 @@ final class NodeCounters: Sendable {
 
     /// The counts by the names that the metrics use.
     var named: [String: UInt64] {
-        var all: [String: UInt64] = events.withLock { $0.named }
-        for (name, count) in refusedBeacons.withLock({ $0.named }) { all["beacon_" + name] = count }
-        for (name, count) in failedLinks.withLock({ $0.named }) { all["link_" + name] = count }
+        var all: [String: UInt64] = events.withLock { $0.byName }
+        for (name, count) in refusedBeacons.withLock({ $0.byName }) {
+            all["beacon_" + name] = count
+        }
+        for (name, count) in failedLinks.withLock({ $0.byName }) { all["link_" + name] = count }
         return all
     }
 }

@@ -20,7 +20,7 @@ final class NodeParts: Sendable {
     let changeHub = ChangeHub()
     let activityLog = ActivityLog()
     let departureState = DepartureState()
-    let files = FileLane()
+    let files = FileWriteQueue()
     let uploads = ActiveUploads()
     let storage: any NodeStorage
     let group: MultiThreadedEventLoopGroup
@@ -30,7 +30,7 @@ final class NodeParts: Sendable {
     let identity: IdentityUpdater
     let disk: DiskMonitor
     let clients: ClientMonitor
-    let content: ContentLane
+    let content: ContentQueue
     let queryEngine: QueryEngine
     let surveyor: FleetSurveyor
     let readiness: ReadinessCheck
@@ -63,9 +63,9 @@ final class NodeParts: Sendable {
             [engine] in engine.post(.host($0))
         }
         clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
-        content = try ContentLane(
+        content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
-            around: ContentLane.Surroundings(
+            node: ContentQueue.Dependencies(
                 connection: { [connections] in connections[LinkID($0)] },
                 now: { [clock] in clock.now }))
         queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub)
@@ -74,7 +74,7 @@ final class NodeParts: Sendable {
             listenPort: configuration.listenPort)
         engine.post(.maintenance(.issuesPending))
         let health = HealthMonitor(
-            store: store.reader, content: ContentService(lane: content), engine: engine,
+            store: store.reader, content: ContentService(queue: content), engine: engine,
             clock: clock,
             backups: BackupLog(store: store.reader, limit: configuration.backupMaxAge))
         readiness = ReadinessCheck(
@@ -88,7 +88,8 @@ final class NodeParts: Sendable {
             readiness: readiness, writer: store.writer)
         partitions = PartitionService(
             store: store.reader, surveyor: surveyor,
-            heir: PartitionHeir(store: store.reader, engine: engine, departure: departureState))
+            handOver: HandOverReceiver(
+                store: store.reader, engine: engine, departure: departureState))
         activity = ActivityService(
             log: activityLog, store: store.reader, engine: engine, directory: directory,
             logger: logger)

@@ -105,12 +105,12 @@ struct NodeRunner: Sendable {
         let failures = StoreFailureLog(counters: parts.counters, logger: logger)
         let (content, changeHub, live) = (parts.content, parts.changeHub, parts.queryEngine.live)
         var observers = StoreObservers()
-        observers.revoked = { _ in content.readAnew() }
+        observers.revoked = { _ in content.reloadRecords() }
         observers.fleetChanged = { _ in content.regroup() }
-        observers.changed = { news in
-            live.notify(news)
-            changeHub.notify(news)
-            content.changed(news)
+        observers.changed = { update in
+            live.notify(update)
+            changeHub.notify(update)
+            content.changed(update)
         }
         observers.failed = { error in
             if parts.disk.confirmsRefusal() || storageMonitor.recoversFromFailure() { return }
@@ -137,8 +137,9 @@ struct NodeRunner: Sendable {
             AddressFile(configuration.directory, logger: logger), parts.identity
         )
         let port = LinkPort(
-            group: parts.group, identity: store.reader.identity.ofLinks,
-            callbacks: links.callbacks { identity.receive(root: $0) }, packs: configuration.packs,
+            group: parts.group, identity: store.reader.identity.linkIdentity,
+            callbacks: links.callbacks { identity.receive(root: $0) },
+            compresses: configuration.compressesMessages,
             proxy: configuration.proxy?.link,
             addresses: AddressStorage(initial: file.load()) { cache in
                 identity.write { file.save(cache) }
@@ -191,7 +192,7 @@ struct NodeRunner: Sendable {
         let collector = FileCollector(
             writer: store.writer, uploads: parts.uploads, engine: engine,
             grace: configuration.fileGrace)
-        let readers: Readers = store.reader.readers
+        let readers: ReaderPool = store.reader.readers
         tasks.addTask(executorPreference: readers) { await collector.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
@@ -219,7 +220,7 @@ struct NodeRunner: Sendable {
                 logger: logger)
         }
         if var shared {
-            tasks.addTask(executorPreference: Readers(count: 1)) { await shared.share() }
+            tasks.addTask(executorPreference: ReaderPool(count: 1)) { await shared.run() }
         }
     }
 

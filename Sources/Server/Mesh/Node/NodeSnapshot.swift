@@ -16,15 +16,15 @@ package struct NodeSnapshot: Sendable {
     /// Every other node of the mesh that is known, linked or not.
     package var members: [NodeID: Member] = [:]
     /// The results of anti-entropy with every node that has been linked since the start.
-    package var exchanges: [NodeID: Exchange] = [:]
+    package var syncStates: [NodeID: PeerSyncState] = [:]
     /// The health report that each server has gossiped.
-    package var reports = ReportBook(now: Instant(nanoseconds: 0))
+    package var reports = ReportTable(now: Instant(nanoseconds: 0))
     /// How far the peers agree that their clocks are ahead of this host's; nil if it is accurate.
     package var clockError: Duration?
     /// This host's clock; nil before its first reading.
     package var clock: ClockReading?
     /// Whether another process runs with this node's key.
-    package var hasTwin = false
+    package var hasDuplicate = false
     /// The known addresses of peers, with the results of dialling them.
     package var addresses: [DialPlan.Target] = []
     /// The node that keeps this site's links to other sites; nil before the start.
@@ -32,14 +32,14 @@ package struct NodeSnapshot: Sendable {
     /// The node that has replaced this one by joining under its name with a later ticket, if any.
     package var successor: NodeID?
     /// Pairs of nodes that joined with the same ticket.
-    package var doubles: [TicketDouble] = []
+    package var reusedTickets: [TicketReuse] = []
     /// Servers that have contacted this one and await an operator's approval.
-    package var waiting: [WaitingBox] = []
+    package var unapproved: [UnapprovedServer] = []
     /// Servers whose request for their escrowed storage key awaits an operator's permission.
     package var locked: [LockedServer] = []
     /// How many servers have confirmed that they escrow this one's storage key, and whether one of
     /// them is central; nil if the records are not encrypted.
-    package var keepers: (count: Int, isWithCentre: Bool)?
+    package var keyHolders: (count: Int, isWithCentre: Bool)?
     package var counters: [String: UInt64] = [:]
     package var discovery = DiscoveryLog()
     package var centre = CentreReach.unknown

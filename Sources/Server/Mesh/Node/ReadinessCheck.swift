@@ -19,7 +19,7 @@ struct ReadinessCheck: Sendable {
     let clock: NodeClock
 
     /// Why applications should use another server; nil if this one is ready.
-    func obstacle() async -> String? {
+    func unreadyReason() async -> String? {
         if store.revoked.contains(store.fleet.certificate) {
             let expulsion = Task(executorPreference: store.readers) {
                 RotationExpulsion.find(in: store)
@@ -51,7 +51,7 @@ struct ReadinessCheck: Sendable {
         guard clock.uptime < Self.catchUpTimeout || storage.journal.awaitsRefill,
             !neighbours.isEmpty
         else { return false }
-        let exchanges: [NodeID: Exchange] = await engine.snapshot().exchanges
-        return neighbours.allSatisfy { exchanges[$0]?.inStep == nil }
+        let states: [NodeID: PeerSyncState] = await engine.snapshot().syncStates
+        return neighbours.allSatisfy { states[$0]?.lastInSync == nil }
     }
 }

@@ -19,7 +19,7 @@ struct Ticker: Sendable {
     let engine: EngineHandle
     let lifecycle: Lifecycle
     let disk: DiskMonitor
-    let content: ContentLane
+    let content: ContentQueue
     let changes: ChangeHub
     let clock: NodeClock
 
@@ -38,7 +38,7 @@ struct Ticker: Sendable {
         let idleTicks: Int = content.isBusy ? 0 : idleTicks % Self.ticksPerIdleUpdate
         if idleTicks == 0 { engine.publishMembership() }
         let uptime: Duration = clock.uptime
-        changes.beat(at: Int(uptime.components.seconds))
+        changes.wakeForHeartbeat(at: Int(uptime.components.seconds))
         loop.scheduleTask(in: uptime < Self.startup.period ? Self.startup.interval : Self.interval)
         {
             tick(on: loop, idleTicks: idleTicks + 1, end: end)

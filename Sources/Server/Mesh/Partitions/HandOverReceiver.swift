@@ -17,10 +17,10 @@ struct ScopeFrontiers: Codable, Sendable {
     static func all(in store: StoreReader, where isWanted: (Scope) -> Bool = { _ in true }) throws
         -> [ScopeFrontiers]
     {
-        try store.consult { index in
+        try store.readDigests { index in
             try index.scopes().filter(isWanted).map { scope in
                 let logs = try index.trie(of: scope).states.map {
-                    ("\($0.author.node).\($0.author.life)", $0.frontier)
+                    ("\($0.author.node).\($0.author.generation)", $0.frontier)
                 }
                 return ScopeFrontiers(
                     scope: scope.description, logs: Dictionary(logs) { first, _ in first })
@@ -44,13 +44,13 @@ struct MemberRecord: Codable, Sendable {
 
     init(_ known: KnownNode, keys: [Bytes32]) {
         certificates = ([known.certificate] + known.earlier).map { Hex.encode($0.encoded) }
-        farewell = known.farewell.map { Hex.encode($0) }
+        farewell = known.departure.map { Hex.encode($0) }
         self.keys = keys.map { Hex.encode($0.array) }
     }
 }
 
 /// Takes over from a central server that is leaving: responds to its `PartitionHandOver`.
-struct PartitionHeir: Sendable {
+struct HandOverReceiver: Sendable {
     let store: StoreReader
     let engine: EngineHandle
     let departure: DepartureState
@@ -62,11 +62,11 @@ struct PartitionHeir: Sendable {
         let own = Dictionary(
             uniqueKeysWithValues: try ScopeFrontiers.all(in: store, where: scopes.contains)
                 .map { ($0.scope, $0.logs) })
-        return try wanted.filter { one in
-            guard let scope = Scope(one.scope), store.fleet.certificate.allows(.read, scope),
-                one.logs.allSatisfy({ own[one.scope]?[$0.key] ?? 0 >= $0.value })
+        return try wanted.filter { required in
+            guard let scope = Scope(required.scope), store.fleet.certificate.allows(.read, scope),
+                required.logs.allSatisfy({ own[required.scope]?[$0.key] ?? 0 >= $0.value })
             else { return false }
-            return try store.damageCount(in: scope) == 0
+            return try store.lostRecordCount(in: scope) == 0
         }.map(\.scope)
     }
 
@@ -77,16 +77,19 @@ struct PartitionHeir: Sendable {
         try requireStaying()
         var known: [KnownNode] = []
         for member in members {
-            let cards = member.certificates.compactMap { Hex.decode($0) }
+            let certificates = member.certificates.compactMap { Hex.decode($0) }
                 .compactMap { try? Certificate(decoding: $0, root: store.identity.root) }
-            guard let card = cards.first, card.node != store.fleet.certificate.node else {
+            guard let certificate = certificates.first,
+                certificate.node != store.fleet.certificate.node
+            else {
                 continue
             }
-            for card in cards { try store.certificates.add(card) }
+            for certificate in certificates { try store.certificates.add(certificate) }
             for key in member.keys.compactMap({ Hex.decode($0).flatMap { Bytes32($0) } }) {
-                try store.deposits.keep(key, of: card.node)
+                try store.escrowedKeys.save(key, of: certificate.node)
             }
-            known.append(KnownNode(card, farewell: member.farewell.flatMap { Hex.decode($0) }))
+            known.append(
+                KnownNode(certificate, departure: member.farewell.flatMap { Hex.decode($0) }))
         }
         engine.post(.known(known))
         return known.count

@@ -81,9 +81,9 @@ package struct PartitionDirectory: Sendable {
             $0.facts.isMember && !$0.facts.isCentral
         }
         return PartitionView.Load(
-            sites: Set(edges.map(\.facts.standing.site)).count,
+            sites: Set(edges.map(\.facts.status.site)).count,
             links: edges.count { $0.link != nil },
-            records: try store.scopes().filter { !$0.isOfMesh }
+            records: try store.scopes().filter { !$0.isBuiltIn }
                 .reduce(0) { try $0 + store.liveCount(in: $1) })
     }
 
@@ -121,7 +121,7 @@ package struct PartitionDirectory: Sendable {
     func servers(named name: String) async throws -> [Match] {
         FleetService.servers(named: name, try await FleetSurvey(surveyor)).map(\.facts).map {
             Match(
-                site: $0.standing.site, isCentral: $0.isCentral, node: $0.standing.name,
+                site: $0.status.site, isCentral: $0.isCentral, node: $0.status.name,
                 id: $0.id.description, isMember: $0.isMember)
         }
     }

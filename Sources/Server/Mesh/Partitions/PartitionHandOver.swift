@@ -27,46 +27,50 @@ struct PartitionHandOver {
 
     /// - Returns: the names of the partitions that took over.
     func run() async throws -> [String] {
-        let heirs = try heirs()
+        let candidates = try findCandidates()
         // The first pass runs while this server still serves sites and applications.
-        try await transferMembers(to: try await prove(heirs))
+        try await transferMembers(to: try await awaitReplication(candidates))
         writer.refuseWrites(true)
         engine.post(.drain)
         _ = await engine.snapshot()
         _ = try await writer.ingest([])
-        let successors = try await prove(heirs)
+        let successors = try await awaitReplication(candidates)
         try await transferMembers(to: successors)
         return successors.map(\.site).sorted()
     }
 
-    private func heirs() throws -> [PartitionMap.Partition] {
-        let heirs = service.map.partitions.filter { $0.servers != [store.fleet.certificate.node] }
-        guard covers(heirs) else {
+    private func findCandidates() throws -> [PartitionMap.Partition] {
+        let candidates = service.map.partitions.filter {
+            $0.servers != [store.fleet.certificate.node]
+        }
+        guard covers(candidates) else {
             throw RelayFailure(
                 "no other central server covers all of the range \(range); start the new shards first (run: meshctl partition list)"
             )
         }
-        return heirs
+        return candidates
     }
 
     private var range: SiteRange { store.fleet.certificate.ticket.servedRange ?? .all }
 
-    private func covers(_ heirs: [PartitionMap.Partition]) -> Bool {
-        range.isCovered(by: heirs.map(\.range))
+    private func covers(_ candidates: [PartitionMap.Partition]) -> Bool {
+        range.isCovered(by: candidates.map(\.range))
     }
 
     /// Waits until the successors hold everything that is here now.
     ///
     /// - Returns: those in this server's range that responded. They cover it.
-    private func prove(_ heirs: [PartitionMap.Partition]) async throws -> [PartitionMap.Partition] {
+    private func awaitReplication(_ candidates: [PartitionMap.Partition]) async throws
+        -> [PartitionMap.Partition]
+    {
         let deadline = ContinuousClock.now + Self.timeout
         var pending = try ScopeFrontiers.all(in: store)
         while true {
-            let results = await service.each(of: Set(heirs.map(\.site))) { [pending] site in
-                try await ask(site, about: pending)
+            let results = await service.each(of: Set(candidates.map(\.site))) { [pending] site in
+                try await query(site, about: pending)
             }
             let held = Set(results.values.flatMap { (try? $0.get()) ?? [] })
-            let reached = heirs.filter { (try? results[$0.site]?.get()) != nil }
+            let reached = candidates.filter { (try? results[$0.site]?.get()) != nil }
             pending.removeAll { held.contains($0.scope) }
             if pending.isEmpty, covers(reached) {
                 return reached.filter { $0.range.slots.overlaps(range.slots) }
@@ -82,7 +86,7 @@ struct PartitionHandOver {
         }
     }
 
-    private func ask(_ site: String, about scopes: [ScopeFrontiers]) async throws -> [String] {
+    private func query(_ site: String, about scopes: [ScopeFrontiers]) async throws -> [String] {
         var (held, rest) = ([String](), scopes[...])
         repeat {
             let part = Array(rest.prefix(Self.itemsPerRequest))
@@ -108,19 +112,21 @@ struct PartitionHandOver {
     }
 
     /// Sends certificates and escrowed keys. Successors learn of absent servers only in this way.
-    private func transferMembers(to heirs: [PartitionMap.Partition]) async throws {
+    private func transferMembers(to successors: [PartitionMap.Partition]) async throws {
         let known = try KnownNode.all(in: store)
-        for heir in heirs {
+        for successor in successors {
             var rest = known.filter {
                 let ticket = $0.certificate.ticket
-                return ticket.isCentral || heir.range.contains(site: ticket.site)
+                return ticket.isCentral || successor.range.contains(site: ticket.site)
             }[...]
             while !rest.isEmpty {
                 let part = try rest.prefix(Self.itemsPerRequest).map {
-                    MemberRecord($0, keys: try store.deposits.keys(of: $0.certificate.node))
+                    MemberRecord($0, keys: try store.escrowedKeys.keys(of: $0.certificate.node))
                 }
-                do { let _: Int = try await service.request(.members, part, at: heir.site) } catch {
-                    throw Self.failure([], [heir.site: .failure(error)])
+                do {
+                    let _: Int = try await service.request(.members, part, at: successor.site)
+                } catch {
+                    throw Self.failure([], [successor.site: .failure(error)])
                 }
                 rest = rest.dropFirst(part.count)
             }

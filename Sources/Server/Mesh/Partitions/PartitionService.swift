@@ -12,7 +12,7 @@ private final class PartitionState: Sendable {
     let relay = Relay()
     /// The partition map and this site's gateway, as the engine last reported them.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
-    let isDivided = Atomic<Bool>(false)
+    let isSharded = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
 }
 
@@ -24,11 +24,11 @@ package struct PartitionService: Sendable {
 
     let surveyor: FleetSurveyor
     private let store: StoreReader
-    private let heir: PartitionHeir
+    private let handOver: HandOverReceiver
     private let state = PartitionState()
 
-    init(store: StoreReader, surveyor: FleetSurveyor, heir: PartitionHeir) {
-        (self.store, self.surveyor, self.heir) = (store, surveyor, heir)
+    init(store: StoreReader, surveyor: FleetSurveyor, handOver: HandOverReceiver) {
+        (self.store, self.surveyor, self.handOver) = (store, surveyor, handOver)
     }
 
     var relay: Relay { state.relay }
@@ -54,21 +54,21 @@ package struct PartitionService: Sendable {
     }
 
     /// Whether this is a central server that needs other partitions to see every site.
-    package var isDivided: Bool { state.isDivided.load(ordering: .acquiring) }
+    package var isSharded: Bool { state.isSharded.load(ordering: .acquiring) }
 
     /// Whether no other partition is responsible for a site.
-    package func serves(_ site: String) -> Bool { !isDivided || map.share(of: site).owner == home }
+    package func serves(_ site: String) -> Bool { !isSharded || map.share(of: site).owner == home }
 
     /// Takes the engine's view.
     ///
     /// - Returns: the ranges that this partition owns; nil if this server needs no other.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
-        let isDivided: Bool = store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
+        let isSharded: Bool = store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
         state.view.withLock { view in
             view = (map, gateway)
-            state.isDivided.store(isDivided, ordering: .releasing)
+            state.isSharded.store(isSharded, ordering: .releasing)
         }
-        return isDivided ? map.ranges(ownedBy: home) : nil
+        return isSharded ? map.ranges(ownedBy: home) : nil
     }
 
     // MARK: Calling
@@ -181,8 +181,8 @@ package struct PartitionService: Sendable {
         switch Topic(rawValue: topic) {
         case .load: try await reply { (_: [String]) in try await directory.load() }
         case .locate: try await reply(directory.servers(named:))
-        case .holdings: try await reply(heir.held(of:))
-        case .members: try await reply(heir.adopt)
+        case .holdings: try await reply(handOver.held(of:))
+        case .members: try await reply(handOver.adopt)
         case .policy: try await reply(PolicyReview(partitions: self).objections(to:))
         case nil:
             guard let handler = state.handlers.withLock({ $0[topic] }) else {

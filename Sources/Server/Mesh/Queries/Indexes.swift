@@ -53,7 +53,7 @@ package struct Indexes: Sendable {
     private static func view(of index: IndexDefinition, _ namespace: String) -> IndexView {
         var view = IndexView(
             namespace: namespace, fields: index.fields.map(\.description),
-            text: index.texts.map(\.description), parts: index.parts.rawValue)
+            text: index.texts.map(\.description), parts: index.tokenizer.rawValue)
         view.locale = index.locale
         return view
     }
@@ -62,7 +62,7 @@ package struct Indexes: Sendable {
     package func define(_ document: [UInt8], for namespace: String) async throws {
         _ = try ScopeResolver(store: store).applicationPolicy(of: namespace)
         let index: IndexDefinition
-        do throws(IndexDefinition.Refusal) { index = try IndexDefinition(decoding: document) } catch
+        do throws(IndexDefinition.ParseError) { index = try IndexDefinition(decoding: document) } catch
         {
             throw MeshError(.badIndex, error.description)
         }

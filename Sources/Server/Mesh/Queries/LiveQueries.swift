@@ -34,7 +34,7 @@ final class LiveQueries: IndexObserver {
         func result(from index: FieldIndex) throws -> LiveResult {
             try shared.value {
                 owner.runs.add(1, ordering: .relaxed)
-                return try index.answer(shared.footprint.query, patience: .zero)
+                return try index.execute(shared.footprint.query, timeout: .zero)
             }
         }
     }
@@ -83,18 +83,18 @@ final class LiveQueries: IndexObserver {
     }
 
     /// The store's writer calls this after each transaction.
-    func notify(_ news: FeedNews) {
+    func notify(_ change: FeedUpdate) {
         guard observed.withLock({ !$0.isEmpty }) else { return }
-        let scopes: Set<Scope> = news.touched.scopes
-        if news.touched.areUnknown
+        let scopes: Set<Scope> = change.touched.scopes
+        if change.touched.areUnknown
             || scopes.contains(where: { Self.definitions.contains($0.namespace) })
         {
             return invalidate { Array($0.entries.keys) }
         }
         let isOverdue: Bool =
-            news.through.earlier(by: Self.backlogMax) > lastRequest.withLock { $0 }
+            change.through.earlier(by: Self.backlogMax) > lastRequest.withLock { $0 }
         guard isOverdue || scopes.contains(where: { observes($0.namespace) }) else { return }
-        lastRequest.withLock { $0 = news.through }
+        lastRequest.withLock { $0 = change.through }
         updates.continuation.yield()
     }
 

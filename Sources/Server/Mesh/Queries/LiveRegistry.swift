@@ -16,7 +16,7 @@ struct LiveRegistry: Sendable {
         let spelling: [UInt8]
 
         init(_ query: Query) {
-            var texts: [String] = query.page.cursor?.values.map(\.words) ?? []
+            var texts: [String] = query.page.cursor?.values.map(\.plainText) ?? []
             var uses: [FieldUse] = query.uses
             if let join = query.join {
                 texts += [join.key.head, join.key.tail]
@@ -25,7 +25,7 @@ struct LiveRegistry: Sendable {
             for case .test(let test) in uses.map(\.purpose) {
                 switch test {
                 case .begins(let text), .matches(let text, _): texts.append(text)
-                default: texts += test.operands.map(\.words)
+                default: texts += test.operands.map(\.plainText)
                 }
             }
             (self.query, spelling) = (query, Array(texts.joined(separator: "\0").utf8))

@@ -58,18 +58,18 @@ package struct LiveResult: Sendable {
 extension LiveResult {
     private static let bytesMax = 1 << 20
 
-    init(_ answer: QueryAnswer, to query: Query) throws(MeshError) {
+    init(_ result: ResultPage, to query: Query) throws(MeshError) {
         self.init()
-        var answer: QueryAnswer = answer
+        var result: ResultPage = result
         // Edits carry no page token, so it must not depend on which row is last.
-        answer.next = answer.nextByOffset
-        for (hit, joined) in answer.hits {
+        result.next = result.nextByOffset
+        for (hit, joined) in result.hits {
             var json: [UInt8] = []
             QueryWriter.record(hit, joined, query: query, bytes: &json)
             let identity = Array("\(hit.scope.audience) \(hit.entry) \(hit.state.key)".utf8)
             rows.append(Row(identity: identity, json: json))
         }
-        json = QueryWriter.json(answer, query)
+        json = QueryWriter.json(result, query)
         guard json.count <= Self.bytesMax else {
             throw MeshError(
                 .tooLarge,
@@ -77,8 +77,8 @@ extension LiveResult {
             )
         }
         tag = QueryWriter.tag(of: json)
-        answer.hits = []
-        summary = QueryWriter.json(answer, query)
+        result.hits = []
+        summary = QueryWriter.json(result, query)
     }
 }
 
@@ -91,7 +91,7 @@ package struct LiveQuery: Sendable {
     let access: Access
 
     /// Yields when the result or the client's access may have changed, and at each heartbeat.
-    package var wakes: AsyncStream<Void> { subscriber.subscription.wakes }
+    package var wakeups: AsyncStream<Void> { subscriber.subscription.wakeups }
 
     /// False once the client's token has expired or was revoked, or the site has left the
     /// query's group. Reads the database.

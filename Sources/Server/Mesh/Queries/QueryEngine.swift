@@ -12,7 +12,7 @@ final class QueryEngine: Sendable {
     init(_ store: StoreReader, directory: String, hub: ChangeHub) {
         live = LiveQueries(hub: hub)
         // The index holds values in the clear, so with encrypted records it stays in memory.
-        let isOnDisk: Bool = store.seal == nil && store.suspension == nil
+        let isOnDisk: Bool = store.cipher == nil && store.suspension == nil
         index = FieldIndex(
             of: store, path: isOnDisk ? DataDirectory(directory).queryIndex : nil, observer: live)
         spoolSpace = SpoolSpace(directory: directory)

@@ -16,15 +16,15 @@ struct QueryErrors {
     /// Classifies an error of the query parser or the index.
     func explain(_ error: any Error) -> MeshError {
         switch error {
-        case let refusal as QueryRefusal: MeshError(.badSelector, refusal.description)
-        case let refusal as InsightRefusal: MeshError(.badSelector, refusal.reason)
+        case let refusal as QueryError: MeshError(.badSelector, refusal.description)
+        case let refusal as SQLSandboxError: MeshError(.badSelector, refusal.reason)
         case let missing as Query.Missing: MeshError(.needsIndex, advice(on: missing))
         case is ScanExpired:
             MeshError(
                 .preconditionFailed,
                 "the scan token was used, has expired or is from another server; start again with scan=true"
             )
-        case is InsightsBusy: MeshError(.busy, "too many SQL statements are waiting; try again")
+        case is SQLQueueFull: MeshError(.busy, "too many SQL statements are waiting; try again")
         case let building as IndexIncomplete:
             MeshError(
                 .indexIncomplete,

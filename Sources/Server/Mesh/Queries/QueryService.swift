@@ -47,7 +47,7 @@ public struct QueryService: Sendable {
     package func result(of query: Query, as access: Access) throws -> (json: [UInt8], tag: String) {
         try authorize(query, access)
         do {
-            let json = QueryWriter.json(try queryEngine.index.answer(query), query)
+            let json = QueryWriter.json(try queryEngine.index.execute(query), query)
             return (json, QueryWriter.tag(of: json))
         } catch { throw explain(error) }
     }
@@ -59,7 +59,7 @@ public struct QueryService: Sendable {
         // A scan reads no record outside its prefix.
         try authorize(query, access, prefix: query.condition.keyPrefix)
         do {
-            let answer: QueryAnswer = try await queryEngine.index.scan(
+            let answer: ResultPage = try await queryEngine.index.scan(
                 query, mayUseIndex: access.mayRead(query.namespace))
             let json = QueryWriter.json(answer, query)
             return (json, QueryWriter.tag(of: json))

@@ -12,30 +12,30 @@ internal import MeshStore
 
 /// Encodes the result of a query. JSON values are embedded as they are, not as strings.
 package enum QueryWriter {
-    static func json(_ answer: QueryAnswer, _ query: Query) -> [UInt8] {
+    static func json(_ result: ResultPage, _ query: Query) -> [UInt8] {
         var bytes = Array("{\"records\":".utf8)
-        array(answer.hits, &bytes) { one, bytes in
-            record(one.hit, one.joined, query: query, bytes: &bytes)
+        array(result.hits, &bytes) { item, bytes in
+            record(item.hit, item.joined, query: query, bytes: &bytes)
         }
-        if let next = answer.next {
+        if let next = result.next {
             bytes += Array(",\"page\":\"\(next)\"".utf8)
         }
-        if query.wantsTotal, let total = answer.total { bytes += Array(",\"total\":\(total)".utf8) }
+        if query.wantsTotal, let total = result.total { bytes += Array(",\"total\":\(total)".utf8) }
         if !query.facets.isEmpty {
             bytes += Array(",\"facets\":".utf8)
-            array(answer.facets, &bytes) { facet, bytes in
+            array(result.facets, &bytes) { facet, bytes in
                 bytes += "{\"field\":\(Scalar.text(facet.path.title).json),\"counts\":".utf8
-                array(facet.counts, &bytes) { one, bytes in
-                    bytes += "{\"value\":\(one.value.json),\"count\":\(one.count)}".utf8
+                array(facet.counts, &bytes) { item, bytes in
+                    bytes += "{\"value\":\(item.value.json),\"count\":\(item.count)}".utf8
                 }
                 bytes.append(UInt8(ascii: "}"))
             }
         }
-        if let scan = answer.scan {
+        if let scan = result.scan {
             let resume: String = scan.resume.map { ",\"resume\":\"\($0)\"" } ?? ""
             bytes += ",\"scan\":{\"read\":\(scan.read)\(resume)}".utf8
         }
-        end(&bytes, warnings: answer.warnings)
+        end(&bytes, warnings: result.warnings)
         return bytes
     }
 
@@ -48,19 +48,19 @@ package enum QueryWriter {
     }
 
     /// Hashes an encoded result, for `If-None-Match` and for clients that reconnect.
-    static func tag(of answer: [UInt8]) -> String {
-        String(Blake2b.hash(answer).description.prefix(32))
+    static func tag(of result: [UInt8]) -> String {
+        String(Blake2b.hash(result).description.prefix(32))
     }
 
     /// Appends one record. The events of a live query use the same encoding.
     static func record(
-        _ hit: QueryAnswer.Hit, _ joined: [QueryAnswer.Hit], query: Query, bytes: inout [UInt8]
+        _ hit: ResultPage.Hit, _ joined: [ResultPage.Hit], query: Query, bytes: inout [UInt8]
     ) {
         begin(hit, query.hasValues ? query.fields : nil, bytes: &bytes)
         if query.join != nil {
             bytes += Array(",\"joined\":".utf8)
-            array(joined, &bytes) { one, bytes in
-                begin(one, query.hasValues ? [] : nil, bytes: &bytes)
+            array(joined, &bytes) { item, bytes in
+                begin(item, query.hasValues ? [] : nil, bytes: &bytes)
                 bytes.append(UInt8(ascii: "}"))
             }
         }
@@ -68,8 +68,7 @@ package enum QueryWriter {
     }
 
     /// - Parameter fields: empty for the whole value, and nil for none of it.
-    private static func begin(_ hit: QueryAnswer.Hit, _ fields: [FieldPath]?, bytes: inout [UInt8])
-    {
+    private static func begin(_ hit: ResultPage.Hit, _ fields: [FieldPath]?, bytes: inout [UInt8]) {
         bytes += Array("{\"key\":".utf8)
         JSONText.append(hit.state.key.utf8, to: &bytes)
         if case .site(let site) = hit.scope.audience {
@@ -89,8 +88,8 @@ package enum QueryWriter {
         if !numbers.isEmpty {
             bytes += ",\"numbers\":".utf8
             // A series consists of validated names, which need no escaping.
-            array(numbers, &bytes) { one, bytes in
-                bytes += "{\"number\":\(one.number),\"series\":\"\(one.series)\"}".utf8
+            array(numbers, &bytes) { item, bytes in
+                bytes += "{\"number\":\(item.number),\"series\":\"\(item.series)\"}".utf8
             }
         }
         guard let fields else { return }
@@ -110,9 +109,9 @@ package enum QueryWriter {
         _ all: [T], _ bytes: inout [UInt8], write: (T, inout [UInt8]) -> Void
     ) {
         bytes.append(UInt8(ascii: "["))
-        for (index, one) in all.enumerated() {
+        for (index, item) in all.enumerated() {
             if index > 0 { bytes.append(UInt8(ascii: ",")) }
-            write(one, &bytes)
+            write(item, &bytes)
         }
         bytes.append(UInt8(ascii: "]"))
     }

@@ -25,7 +25,7 @@ package struct SQLStatements: Sendable {
             isTruncated = rows.count >= Self.rowsMax || bytes >= Self.bytesMax
             if isTruncated { return false }
             rows.append(row)
-            bytes += row.reduce(0) { $0 + $1.words.utf8.count }
+            bytes += row.reduce(0) { $0 + $1.plainText.utf8.count }
             return true
         }
     }
@@ -104,9 +104,11 @@ package struct SQLStatements: Sendable {
     /// The named statements that a client may run.
     package func all(as access: Access) throws -> [StatementView] {
         try definitions.all().compactMap { name, document in
-            guard Self.mayRun(name, access), let one = try? Self.parse(document) else { return nil }
+            guard Self.mayRun(name, access), let parsed = try? Self.parse(document) else {
+                return nil
+            }
             return StatementView(
-                name: name, sql: one.sql, parameters: one.parameters.map(\.description))
+                name: name, sql: parsed.sql, parameters: parsed.parameters.map(\.description))
         }
     }
 
@@ -128,7 +130,7 @@ package struct SQLStatements: Sendable {
             .filter { try ScopeResolver(store: store).holds($0) }
         let index = queryEngine.index
         do {
-            return try await index.turns.take(isOperator: job.client.isAdmin) {
+            return try await index.sqlScheduler.withSlot(isOperator: job.client.isAdmin) {
                 var sink = empty
                 var read: Set<String> = []
                 let warnings = try index.run(job.call, over: namespaces, into: &sink) {
@@ -141,7 +143,7 @@ package struct SQLStatements: Sendable {
     }
 
     private static func parse(_ document: [UInt8]) throws -> NamedStatement {
-        do throws(QueryRefusal) { return try NamedStatement(decoding: document) } catch {
+        do throws(QueryError) { return try NamedStatement(decoding: document) } catch {
             throw MeshError(.badSelector, error.description)
         }
     }

@@ -35,16 +35,16 @@ final class SharedResult: Sendable {
     }
 
     /// After a failed run, the next caller tries again.
-    func value(orRun run: () throws -> QueryAnswer) throws -> LiveResult {
+    func value(orRun run: () throws -> ResultPage) throws -> LiveResult {
         try last.withLock { last in
             if case .current = validity.withLock({ $0 }) { return last }
             validity.withLock { $0 = .running }
-            let answer: QueryAnswer = try run()
-            last = try LiveResult(answer, to: footprint.query)
+            let result: ResultPage = try run()
+            last = try LiveResult(result, to: footprint.query)
             // With an offset, the cursor is where this page begins.
             let page = QueryFootprint.Page(
-                end: answer.next?.offset == 0 ? answer.next?.cursor : nil,
-                joinedKeys: answer.joinedKeys)
+                end: result.next?.offset == 0 ? result.next?.cursor : nil,
+                joinedKeys: result.joinedKeys)
             validity.withLock { if case .running = $0 { $0 = .current(page) } }
             return last
         }

@@ -16,7 +16,7 @@ package struct Acknowledger: Sendable {
         let wait: Duration
     }
 
-    private typealias Reached = Acknowledgements.Reached
+    private typealias AckStatus = AckTracker.Status
 
     private static let defaultWait = Duration.milliseconds(500)
     private static let waitMax = Duration.seconds(30)
@@ -54,7 +54,7 @@ package struct Acknowledger: Sendable {
         let positions = positions.sorted { ($0.scope, $0.dot) < ($1.scope, $1.dot) }
         for position in positions {
             let (scope, dot) = (position.scope, position.dot)
-            guard access.knows(scope.namespace) else {
+            guard access.hasAnyGrant(scope.namespace) else {
                 throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
             }
             guard let end = try store.logs.end(of: LogName(scope: scope, author: dot.author)),
@@ -105,16 +105,16 @@ package struct Acknowledger: Sendable {
                 Acknowledgement(level: level, isReached: true, servers: names.onlyOwn, pending: []))
         }
         if positions.count == 1 {
-            return wait(for: first, until: required) { reached in
+            return wait(for: first, until: required) { result in
                 respond(
-                    level, holders: reached.holders, missing: reached.isMet ? [] : positions,
+                    level, holders: result.holders, missing: result.isMet ? [] : positions,
                     done: done)
             }
         }
         let results = Results()
         for position in positions {
-            wait(for: position, until: required) { reached in
-                guard let all = results.add(reached, at: position, of: positions.count) else {
+            wait(for: position, until: required) { result in
+                guard let all = results.add(result, at: position, of: positions.count) else {
                     return
                 }
                 let missing = positions.filter { all[$0]?.isMet == false }
@@ -143,7 +143,7 @@ package struct Acknowledger: Sendable {
 
     private func wait(
         for position: LogPosition, until required: Requirement,
-        done: @escaping @Sendable (Reached) -> Void
+        done: @escaping @Sendable (AckStatus) -> Void
     ) {
         let author: NodeID = position.dot.author.node
         if author == names.ownNode {
@@ -160,19 +160,19 @@ package struct Acknowledger: Sendable {
             case .site(let count): count <= (ticket?.site == own.ticket.site ? 2 : 1)
             case .central: own.ticket.isCentral || ticket?.isCentral == true
             }
-        done(Reached(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
+        done(AckStatus(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
     }
 
     /// Collects the results for several positions.
     private final class Results: Sendable {
-        private let all = Mutex<[LogPosition: Acknowledgements.Reached]>([:])
+        private let all = Mutex<[LogPosition: AckTracker.Status]>([:])
 
         /// - Returns: all results, once there are `count` of them.
         func add(
-            _ reached: Acknowledgements.Reached, at position: LogPosition, of count: Int
-        ) -> [LogPosition: Acknowledgements.Reached]? {
+            _ result: AckTracker.Status, at position: LogPosition, of count: Int
+        ) -> [LogPosition: AckTracker.Status]? {
             all.withLock { all in
-                all[position] = reached
+                all[position] = result
                 return all.count == count ? all : nil
             }
         }

@@ -22,7 +22,7 @@ package final class KnownSites: Sendable {
         // Only central servers hold other sites' records, and an invalid name gets an error.
         guard let site, store.fleet.certificate.ticket.isCentral, Name.isValid(site),
             !names.withLock({ $0.contains(site) }),
-            !partitions.isDivided
+            !partitions.isSharded
                 || partitions.map.share(of: site).owner == store.site
         else { return nil }
         let all = Set(try store.certificates.all().map(\.ticket.site))

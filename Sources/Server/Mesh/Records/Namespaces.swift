@@ -24,7 +24,7 @@ package struct Namespaces: Sendable {
             namespaces: try store.policies.all().filter { isVisible($0.namespace) }.map {
                 var view = view($0.namespace, $0.policy)
                 (view.id, view.current) = ($0.id.description, $0.isCurrent)
-                view.ack = $0.document.acknowledged.name
+                view.ack = $0.document.ackLevel.name
                 view.document = Hex.encode($0.document.encoded)
                 view.retain = $0.document.retention.period?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
@@ -49,7 +49,7 @@ package struct Namespaces: Sendable {
             throw Problem(
                 .policyRefused, "the policy is not signed by an operator of this mesh: \(error)")
         }
-        guard document.stands(under: root) else {
+        guard document.isValid(under: root) else {
             throw Problem(.policyRefused, "the policy is signed by a key that the mesh has retired")
         }
         guard document.namespace == name else {
@@ -133,17 +133,17 @@ package struct Namespaces: Sendable {
         let root = store.identity.root
         let mesh: [String: String] = [
             "kind": "mesh", "id": root.meshID.description, "root": Hex.encode(root.encoded),
-            "stands": Hex.encode(root.honours.encoded),
+            "stands": Hex.encode(root.allowlist.encoded),
         ]
         try await write(line(mesh.merging(notes) { own, _ in own }))
         var authors: Set<NodeID> = []
         for scope in scopes {
-            let logs = try store.consult { try $0.trie(of: scope) }.states
+            let logs = try store.readDigests { try $0.trie(of: scope) }.states
             for log in logs.sorted(by: { $0.author < $1.author }) {
                 let isNew = authors.insert(log.author.node).inserted
-                for card in isNew ? try store.certificates.all(of: log.author.node) : [] {
+                for certificate in isNew ? try store.certificates.all(of: log.author.node) : [] {
                     try await write(
-                        line(["kind": "certificate", "bytes": Hex.encode(card.encoded)]))
+                        line(["kind": "certificate", "bytes": Hex.encode(certificate.encoded)]))
                 }
                 var rest: StreamRequest? = .tail(scope, log.author, after: 0)
                 while let request = rest {

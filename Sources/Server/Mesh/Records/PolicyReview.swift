@@ -21,7 +21,7 @@ struct PolicyReview: Sendable {
         if let objection = try await objections(to: change, of: document.namespace).first {
             throw Problem(.policyConflict, objection)
         }
-        guard change.isStructural, partitions.isDivided else { return }
+        guard change.isStructural, partitions.isSharded else { return }
         let request: String = Hex.encode(document.encoded)
         let (replies, missing) = await partitions.gather { partition -> [String] in
             if partition == partitions.home { return [] }

@@ -70,7 +70,7 @@ package struct RecordReader: Sendable {
             var versions = Versions(
                 scope: scope, tag: state.etag,
                 records: state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) })
-            if let validity { versions.isCurrent = { validity.holds } }
+            if let validity { versions.isCurrent = { validity.isValid } }
             return versions
         }
         if try store.repairs.isRepairing(scope) {

@@ -17,7 +17,7 @@ public struct RecordService: Sendable {
     package let acknowledger: Acknowledger
     package let conflicts: ConflictFinder
     package let schemas: Schemas
-    private let readers: Readers
+    private let readers: ReaderPool
 
     init(writer storeWriter: StoreWriter, writes: WriteCoordinator) {
         let store = storeWriter.reader

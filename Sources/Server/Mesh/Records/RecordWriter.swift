@@ -61,7 +61,7 @@ package struct RecordWriter: Sendable {
                 subject: "\(verb)\(write.seriesFingerprint) \(part.scope) \(checked.key)",
                 content: content)
         } else if case .increment = write.operation {
-            throw StoreError.unnamed(checked.key)
+            throw StoreError.missingIdempotencyKey(checked.key)
         }
         let requirement = try acknowledger.requirement(options, for: [write.namespace])
         return PreparedWrite(request: request, requirement: requirement)
@@ -75,10 +75,10 @@ package struct RecordWriter: Sendable {
     ) throws -> PreparedWrite {
         // One commit per scope, in the order in which the batch first names them.
         var parts: [WriteRequest.Part] = []
-        var places: [(part: Int, index: Int)] = []
+        var locations: [(part: Int, index: Int)] = []
         for (write, checked) in zip(writes, try Self.validate(writes)) {
             let part = parts.firstIndex { $0.scope.namespace == write.namespace } ?? parts.count
-            let index: Int = places.count
+            let index: Int = locations.count
             do {
                 if part == parts.count {
                     guard part < Self.batchNamespacesMax else {
@@ -90,7 +90,7 @@ package struct RecordWriter: Sendable {
                     parts.append(
                         try emptyPart(of: write.namespace, site: options.site, access: access))
                 }
-                places.append((part, parts[part].writes.count))
+                locations.append((part, parts[part].writes.count))
                 parts[part].positions.indexes.append(index)
                 try checked.checkSize(failingWith: .limit)
                 try add(checked, to: &parts[part], access)
@@ -114,7 +114,7 @@ package struct RecordWriter: Sendable {
             request: request,
             requirement: try acknowledger.requirement(
                 options, for: parts.map(\.scope.namespace)),
-            order: parts.count == 1 ? nil : places.map { starts[$0.part] + $0.index })
+            order: parts.count == 1 ? nil : locations.map { starts[$0.part] + $0.index })
     }
 
     /// Stores a write and waits for its acknowledgement level. Never blocks.
@@ -229,7 +229,7 @@ package struct RecordWriter: Sendable {
         of namespace: String, site: String?, access: Access
     ) throws -> WriteRequest.Part {
         // Checked first, so that a client without a grant cannot learn whether it exists.
-        guard access.knows(namespace) else { throw Self.denied(namespace) }
+        guard access.hasAnyGrant(namespace) else { throw Self.denied(namespace) }
         let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         guard !namespace.hasPrefix("_") else {
             throw MeshError(

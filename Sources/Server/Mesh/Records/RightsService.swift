@@ -77,8 +77,10 @@ public struct RightsService: Sendable {
         let known: [Certificate] = try store.certificates.latest()
         let rights = CounterRights(cells, succession: directory.succession(in: scope))
         let holders: [CounterRightsView.Holder] = rights.holders.map { holder in
-            let certificate = known.first { CounterCell.Transfer.name(of: $0.node) == holder.name }
-            let digits = String(holder.name, radix: 16)
+            let certificate = known.first {
+                CounterCell.Transfer.shortID(of: $0.node) == holder.shortID
+            }
+            let digits = String(holder.shortID, radix: 16)
             return CounterRightsView.Holder(
                 server: certificate.map(Self.name)
                     ?? String(repeating: "0", count: 16 - digits.count) + digits,
@@ -147,7 +149,7 @@ public struct RightsService: Sendable {
             return SiteRightsView.Server(
                 server: try name(of: server.node), reachable: !server.isUnreachable,
                 released: directory.released.contains(server.node),
-                stranded: counts[server.name] ?? 0,
+                stranded: counts[server.shortID] ?? 0,
                 holder: holder == server.node ? nil : try name(of: holder))
         }
         return SiteRightsView(

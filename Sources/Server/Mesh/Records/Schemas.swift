@@ -32,7 +32,7 @@ package struct Schemas: Sendable {
         else {
             throw MeshError(.badSchema, "\(namespace) holds counters, which cannot have a schema")
         }
-        do throws(QueryRefusal) { _ = try ValueSchema(decoding: document) } catch {
+        do throws(QueryError) { _ = try ValueSchema(decoding: document) } catch {
             throw MeshError(.badSchema, error.description)
         }
         try await definitions.define(namespace, as: document, contentType: ValueSchema.contentType)

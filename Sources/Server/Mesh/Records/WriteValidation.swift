@@ -55,9 +55,9 @@ extension MeshWrite {
     }
 
     private var condition: Write.Condition {
-        conditions.reduce(Write.Condition.none) { all, one in
+        conditions.reduce(Write.Condition.none) { all, item in
             let next: Write.Condition =
-                switch one {
+                switch item {
                 case .matches(let versions): .matches(versions)
                 case .differs(let versions): .differs(versions)
                 case .exists: .holdsValue

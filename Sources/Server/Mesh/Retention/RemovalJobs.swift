@@ -59,11 +59,11 @@ struct RemovalJobs: Sendable {
         // A node that stops has an empty snapshot.
         guard let reading = snapshot.clock else { return }
         // The servers of one site may share a wrong time, as after a power cut.
-        let isTrusted = reading.isJudgedByCentre || store.identity.certificate.ticket.isCentral
+        let isTrusted = reading.isCheckedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
-            isTrusted && reading.standing == .confirmed ? (reading.wall, reading.at) : nil
+            isTrusted && reading.status == .confirmed ? (reading.wall, reading.at) : nil
         let duty = ExpiryDuty(
-            of: store, members: snapshot.members, exchanges: snapshot.exchanges,
+            of: store, members: snapshot.members, exchanges: snapshot.syncStates,
             uptime: clock.uptime, now: snapshot.at)
         while !Task.isCancelled, try await expirer.step(duty) {
             if clock.now.since(snapshot.at) >= Self.interval { return }
@@ -87,11 +87,11 @@ struct RemovalJobs: Sendable {
 
     func runErasures(scrubbing files: FileScrub) async {
         var job = ErasureJob(writer: writer)
-        job.holdsReceipts = true
+        job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {
-                if job.holdsReceipts { try await files.finishInherited() }
-                job.holdsReceipts = false
+                if job.withholdsReceipts { try await files.finishInherited() }
+                job.withholdsReceipts = false
             }
             guard job.begin(outcome: files.outcome) else { return }
             while let step = try job.nextStep(pause: { try Task.checkCancellation() }) {

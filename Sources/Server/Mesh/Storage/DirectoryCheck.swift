@@ -18,7 +18,7 @@ package enum DirectoryCheck {
         try backend.checkSchema(in: directory)
         if readsKeys { _ = try directory.identity() }
         try configuration.checkDirectory()
-        _ = try directory.sealing()
+        _ = try directory.encryption()
         try requireWritable(directory.path, setting: "data")
         let files: [String] = ["", "-wal", "-shm", "-notes"].map { directory.database + $0 }
         for file in files + [directory.path + "/lock"]

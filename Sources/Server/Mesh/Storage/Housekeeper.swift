@@ -46,8 +46,8 @@ struct Housekeeper: Sendable {
             }
             if saved.at + Self.cursorSaveInterval <= .now { saveCursor() }
             switch memory.step(transactions: store.writtenCount) {
-            case .dropPageCache: store.pages?.forgetPages()
-            case .returnToSystem: Allocator.giveBack()
+            case .dropPageCache: store.pages?.evictPages()
+            case .returnToSystem: Allocator.trim()
             case nil: break
             }
         }

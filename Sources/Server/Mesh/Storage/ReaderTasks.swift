@@ -2,7 +2,7 @@
 
 internal import MeshStore
 
-extension Readers {
+extension ReaderPool {
     /// Runs service calls for an embedding program on these threads, which may block.
     func perform<Value: Sendable>(
         _ calls: @escaping @Sendable () async throws -> Value

@@ -33,7 +33,7 @@ struct StorageMonitor {
             logger.log(
                 .databaseRebuilt, "The database was rebuilt",
                 metadata: [
-                    "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.signedAgain)",
+                    "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.resigned)",
                 ])
         case .notesCorrupt(let cause, .success(let rows)):
             logger.log(
@@ -117,7 +117,7 @@ struct StorageMonitor {
                 && store.attempt("load the known servers") { try store.certificates.latest().count }
                     == 1
         }
-        return SyncedPeers(snapshot.peers, exchanges: snapshot.exchanges, site: store.site)
+        return SyncedPeers(snapshot.peers, exchanges: snapshot.syncStates, site: store.site)
             .areEnough
     }
 }

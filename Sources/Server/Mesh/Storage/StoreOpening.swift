@@ -16,20 +16,21 @@ extension StorageBackend {
         try checkSchema(in: directory)
         let identity = try directory.identity()
         try configuration.checkDirectory()
-        if try directory.sealing() != key.map({ .under($0.seal.name) }) ?? .none {
+        if try directory.encryption() != key.map({ .enabled($0.cipher.keyID) }) ?? .none {
             throw StoreError.unusable(
                 "the records in \(directory.path) are encrypted; the server must be unlocked first")
         }
         let lock = try directory.lock()
-        let machine = configuration.runtimeDirectory.flatMap { RuntimeFolder($0) }
-        if let folder = configuration.runtimeDirectory, machine == nil {
+        let runtime = configuration.runtimeDirectory.flatMap { StartMarkFile($0) }
+        if let folder = configuration.runtimeDirectory, runtime == nil {
             logger.log(
                 .folderUnused,
                 "The runtime directory is not in memory, not private to this server, or already in use",
                 metadata: ["folder": "\(folder)"])
         }
         var request = StorageRequest(
-            directory: directory, identity: identity, lock: lock, seal: key?.seal, machine: machine,
+            directory: directory, identity: identity, lock: lock, cipher: key?.cipher,
+            markStore: runtime,
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
@@ -46,7 +47,7 @@ extension StorageBackend {
 extension MeshConfiguration {
     /// Refuses a data directory that must not be used, before any peer is contacted.
     func checkDirectory() throws {
-        try directory.keepToOwner()
+        try directory.restrictToOwner()
         if directory.hasLeft {
             throw StoreError.unusable(
                 "this server has left the mesh; to rejoin, remove \(directory.path) and join with a new ticket"

@@ -11,7 +11,7 @@ package enum Access: Sendable, Equatable {
     case local
     /// An application with a token.
     case token(AppToken)
-    case nobody
+    case anonymous
 
     /// Separates the idempotency keys and the quotas of different clients.
     package var owner: String {
@@ -19,15 +19,15 @@ package enum Access: Sendable, Equatable {
         case .admin: "admin"
         case .local: "local"
         case .token(let token): "token/\(token.name)"
-        case .nobody: "nobody"
+        case .anonymous: "nobody"
         }
     }
 
     package var isAdmin: Bool { if case .admin = self { true } else { false } }
 
     /// Whether the client has a grant for any part of a namespace.
-    package func knows(_ namespace: String) -> Bool {
-        guard case .token(let token) = self else { return self != .nobody }
+    package func hasAnyGrant(_ namespace: String) -> Bool {
+        guard case .token(let token) = self else { return self != .anonymous }
         return token.effectiveGrants.contains { $0.covers(namespace) }
     }
 
@@ -46,7 +46,7 @@ package enum Access: Sendable, Equatable {
     package func right(to namespace: String, _ prefix: [UInt8] = []) -> AppGrant.Right? {
         // Remote diagnostics are for operators only.
         if namespace == Inquiry.namespace, !isAdmin { return nil }
-        guard case .token(let token) = self else { return self == .nobody ? nil : .write }
+        guard case .token(let token) = self else { return self == .anonymous ? nil : .write }
         return token.effectiveGrants.lazy.filter { $0.covers(namespace, prefix) }.map(\.right).max()
     }
 

@@ -5,7 +5,7 @@ internal import MeshStore
 
 /// Validates cached authorisation decisions. It detects whether tokens or policies have changed
 /// since it was created.
-package struct AccessStamp: Sendable {
+package struct AccessValidity: Sendable {
     private let store: StoreReader
     private let validity: Validity
 
@@ -16,9 +16,9 @@ package struct AccessStamp: Sendable {
     }
 
     /// Does no I/O. Expiry follows the clock at each call, so a step of the clock takes effect.
-    package func holds(for access: Access) -> Bool {
-        guard validity.holds, store.repairs.isIdle else { return false }
+    package func isValid(for access: Access) -> Bool {
+        guard validity.isValid, store.repairs.isIdle else { return false }
         guard case .token(let token) = access, token.expires != 0 else { return true }
-        return token.stands(at: store.milliseconds)
+        return token.isValid(at: store.milliseconds)
     }
 }

@@ -12,7 +12,7 @@ package import MeshTrust
 /// Handles servers that wait for an operator to approve them, or to release their storage key.
 ///
 /// Every method may read the database.
-package struct EnrolmentDesk: Sendable {
+package struct EnrolmentService: Sendable {
     let store: StoreReader
     let engine: EngineHandle
     let logger: Logger
@@ -20,7 +20,7 @@ package struct EnrolmentDesk: Sendable {
     /// The unapproved servers that have contacted this one.
     package func waiting() async -> [EnrolmentView] {
         let snapshot = await engine.snapshot()
-        return snapshot.waiting.map { server in
+        return snapshot.unapproved.map { server in
             EnrolmentView(
                 certificate: Hex.encode(server.certificate.encoded), remote: server.remote,
                 sinceSeconds: snapshot.at.since(server.since).seconds,
@@ -68,7 +68,7 @@ package struct EnrolmentDesk: Sendable {
     /// - Parameter host: where its request comes from; required if there are several.
     package func unlock(_ server: Certificate, from host: String?) async throws -> UnlockView {
         let name = server.ticket.node
-        guard try store.deposits.isKept(for: server.node) else {
+        guard try store.escrowedKeys.hasKey(for: server.node) else {
             throw MeshError(.notFound, "this server holds no key of \(name); try another one")
         }
         let hosts = await engine.snapshot().locked.filter { $0.certificate.node == server.node }
@@ -89,7 +89,7 @@ package struct EnrolmentDesk: Sendable {
         engine.post(.unlock(server.node, host: chosen))
         return UnlockView(
             node: name, site: server.ticket.site, id: server.node.description, host: chosen,
-            holdsSeconds: KeyKeeping.patience.seconds)
+            holdsSeconds: EscrowState.timeout.seconds)
     }
 
     /// Derives the one-time code for a locked server's challenge from its escrowed key.
@@ -107,7 +107,7 @@ package struct EnrolmentDesk: Sendable {
         do throws(DigitGroups.Typo) { challenge = try UnlockChallenge(parsing: text) } catch {
             throw MeshError(.unlockRefused, "the challenge is mistyped: \(error)")
         }
-        let keys: [Bytes32] = try store.deposits.keys(of: server.node)
+        let keys: [Bytes32] = try store.escrowedKeys.keys(of: server.node)
         guard !keys.isEmpty else {
             throw MeshError(.notFound, "this server holds no key of \(name); try another one")
         }

@@ -40,7 +40,7 @@ package struct FleetRegistry: Sendable {
     package func overview() async throws -> FleetChangesView {
         let state = store.fleet.state
         let members = try await FleetSurvey(surveyor).servers.filter {
-            ![.left, .revoked].contains($0.facts.standing.state)
+            ![.left, .revoked].contains($0.facts.status.state)
         }
         let changes = state.changes.sorted {
             ($0.value.created, $0.key) < ($1.value.created, $1.key)
@@ -78,6 +78,6 @@ package struct FleetRegistry: Sendable {
         if let link = server.link {
             return link.wireVersion < LinkSpecification.fleetChangesVersion
         }
-        return server.facts.standing.report.map { $0.wireVersion == nil } ?? false
+        return server.facts.status.report.map { $0.wireVersion == nil } ?? false
     }
 }

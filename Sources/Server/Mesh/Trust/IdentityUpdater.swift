@@ -18,7 +18,7 @@ struct IdentityUpdater: Sendable {
     let directory: DataDirectory
     let storage: any StorageMaintenance
     let store: StoreReader
-    let files: FileLane
+    let files: FileWriteQueue
     let lifecycle: Lifecycle
     let counters: NodeCounters
     let logger: Logger
@@ -80,7 +80,7 @@ struct IdentityUpdater: Sendable {
             do {
                 let approved = try Certificate(decoding: bytes, root: identity.root)
                 let adoption: Adoption? = try change(restart: .now) {
-                    try directory.adopt(approved, instead: identity.certificate)
+                    try directory.adopt(approved, replacing: identity.certificate)
                 }
                 guard adoption != nil else { return counters.count(.approvalRefused) }
                 logger.log(.approved, "An operator approved this server; restarting")
@@ -97,7 +97,7 @@ struct IdentityUpdater: Sendable {
     func save(escrowAddress address: Address) {
         write {
             store.attempt("save the address of a key holder") {
-                try directory.note(keeperAt: address)
+                try directory.remember(escrowAt: address)
             }
         }
     }

@@ -23,7 +23,7 @@ extension AppToken {
     }
 
     /// Whether an application uses it, rather than a person at the console.
-    package var isOfApp: Bool { operatorRight == nil && SessionMark(of: self) == nil }
+    package var isForApp: Bool { operatorRight == nil && SessionMark(of: self) == nil }
 
     var canWrite: Bool { grants.contains { $0.right != .read } }
 
@@ -39,7 +39,7 @@ extension Access {
         switch self {
         case .admin: .write
         case .token(let token): token.operatorRight
-        case .local, .nobody: nil
+        case .local, .anonymous: nil
         }
     }
 }

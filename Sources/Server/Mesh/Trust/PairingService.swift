@@ -110,6 +110,6 @@ package final class PairingService: Sendable {
 
     private func current(of site: String?) throws -> [AppToken] {
         try tokens.all(of: try registry.resolve(site)).map(\.token)
-            .filter { $0.stands(at: store.milliseconds) }
+            .filter { $0.isValid(at: store.milliseconds) }
     }
 }

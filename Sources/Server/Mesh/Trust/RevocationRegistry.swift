@@ -62,7 +62,7 @@ package struct RevocationRegistry: Sendable {
             unheld: unreadableGrants(of: server),
             logs: try writer.revocations.planCutoffs(of: server.node, before: since).map {
                 .init(
-                    scope: $0.cut.scope.description, life: $0.cut.life.description,
+                    scope: $0.cut.scope.description, life: $0.cut.generation.description,
                     through: $0.cut.through, known: $0.frontier,
                     lists: $0.cut.lists.map { Hex.encode($0) })
             })

@@ -14,7 +14,7 @@ internal import Synchronization
 package final class ServerLock: Sendable {
     private enum State {
         case awaitingCode(KeySlot)
-        case awaitingKeeper(reason: String)
+        case awaitingEscrow(reason: String)
         case open(Bytes32)
     }
 
@@ -37,15 +37,15 @@ package final class ServerLock: Sendable {
 
     private static func initialState(of file: KeySlotFile, keyID: Digest?) -> State {
         guard let keyID else {
-            return .awaitingKeeper(reason: "it is new, and no other server has stored its key yet")
+            return .awaitingEscrow(reason: "it is new, and no other server has stored its key yet")
         }
         do {
             if let slot = try file.read(keyID: keyID) { return .awaitingCode(slot) }
-            return .awaitingKeeper(
+            return .awaitingEscrow(
                 reason:
                     "after an upgrade, a restore or a disk fault, another server must unlock it once"
             )
-        } catch { return .awaitingKeeper(reason: "\(error)") }
+        } catch { return .awaitingEscrow(reason: "\(error)") }
     }
 
     /// The present state, which holds no secret.
@@ -53,14 +53,14 @@ package final class ServerLock: Sendable {
         var view = LockView(node: own.ticket.node, site: own.ticket.site, id: own.node.description)
         switch state.withLock({ $0 }) {
         case .awaitingCode(let slot): view.challenge = slot.challenge.description
-        case .awaitingKeeper(let reason): view.reason = reason
+        case .awaitingEscrow(let reason): view.reason = reason
         case .open: view.locked = false
         }
         return view
     }
 
     /// The name under which the server announced itself, which clients may still resolve.
-    package var announcedHost: String { ServiceOffer.host(of: own) }
+    package var announcedHost: String { ServiceAdvertiser.host(of: own) }
 
     var key: Bytes32? {
         if case .open(let key) = state.withLock({ $0 }) { key } else { nil }
@@ -70,8 +70,8 @@ package final class ServerLock: Sendable {
     package func open(code text: String) throws {
         try changes.withLock { _ in
             switch state.withLock({ $0 }) {
-            case .awaitingCode(let slot): try spend(text, on: slot)
-            case .awaitingKeeper(let reason):
+            case .awaitingCode(let slot): try redeem(text, on: slot)
+            case .awaitingEscrow(let reason):
                 throw MeshError(.unlockRefused, "no code can unlock this server: \(reason)")
             case .open: break
             }
@@ -102,11 +102,11 @@ package final class ServerLock: Sendable {
 
     func noteRevocation() {
         changes.withLock { _ in
-            if key == nil { state.withLock { $0 = .awaitingKeeper(reason: "it was revoked") } }
+            if key == nil { state.withLock { $0 = .awaitingEscrow(reason: "it was revoked") } }
         }
     }
 
-    private func spend(_ text: String, on slot: KeySlot) throws {
+    private func redeem(_ text: String, on slot: KeySlot) throws {
         let code: UnlockCode
         do throws(DigitGroups.Typo) { code = try UnlockCode(parsing: text) } catch {
             throw MeshError(.unlockRefused, "the code is mistyped: \(error)")

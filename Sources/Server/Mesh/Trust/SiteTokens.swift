@@ -94,7 +94,7 @@ struct SiteTokens {
                 let isRevoked: Bool =
                     try store.permanent.revokes(token, in: scope)
                     || !snapshot.versions(of: key).isEmpty
-                if isRevoked, token.isOfApp, token.canWrite { revoked[token.hash] = token.name }
+                if isRevoked, token.isForApp, token.canWrite { revoked[token.hash] = token.name }
                 return isRevoked
             }
             return Cached(
@@ -108,11 +108,11 @@ struct SiteTokens {
         let hash = Blake2b.hash(Array(secret.utf8))
         var found: Entry?
         let cached: Cached = try cached()
-        for one in cached.tokens
-        where Sodium.equal(one.token.hash.array, hash.array) {
-            found = one
+        for entry in cached.tokens
+        where Sodium.equal(entry.token.hash.array, hash.array) {
+            found = entry
         }
-        guard let found, found.token.stands(at: store.milliseconds),
+        guard let found, found.token.isValid(at: store.milliseconds),
             try isTrusted(found.author, in: cached)
         else {
             return nil
@@ -121,9 +121,9 @@ struct SiteTokens {
     }
 
     /// The unrevoked tokens of this site's applications.
-    func ofApps() throws -> [(token: AppToken, issued: UInt64)] {
+    func appTokens() throws -> [(token: AppToken, issued: UInt64)] {
         let cached: Cached = try cached()
-        return cached.tokens.filter(\.token.isOfApp).map {
+        return cached.tokens.filter(\.token.isForApp).map {
             ($0.token, cached.issued[$0.token.key] ?? 0)
         }
     }
@@ -134,10 +134,10 @@ struct SiteTokens {
         let cached: Cached = try cached()
         if let name = cached.revoked[hash] { return (.revoked(name), false) }
         let found: Entry? = cached.tokens.first { Sodium.equal($0.token.hash.array, hash.array) }
-        guard let token = found?.token, !token.stands(at: store.milliseconds) else {
-            return (.stranger, false)
+        guard let token = found?.token, !token.isValid(at: store.milliseconds) else {
+            return (.unauthenticated, false)
         }
-        return (token.isOfApp ? .expired(token.name) : .stranger, true)
+        return (token.isForApp ? .expired(token.name) : .unauthenticated, true)
     }
 
     /// A token grants no more than the server that created it has. Otherwise an ordinary server at
@@ -158,7 +158,7 @@ struct SiteTokens {
 
     /// Whether a token that was accepted earlier has neither expired nor been revoked.
     func isValid(_ token: AppToken) throws -> Bool {
-        try token.stands(at: store.milliseconds)
+        try token.isValid(at: store.milliseconds)
             && all(of: store.appSite).contains { $0.token == token }
     }
 
@@ -177,7 +177,7 @@ struct SiteTokens {
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
         using writer: StoreWriter
     ) async throws -> String {
-        let known = try all(of: site).filter { $0.token.stands(at: store.milliseconds) }
+        let known = try all(of: site).filter { $0.token.isValid(at: store.milliseconds) }
         guard !known.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
@@ -205,7 +205,7 @@ struct SiteTokens {
         // Older servers do not know that a session depends on its parent.
         let keys: [String?] = found.map { $0.key }
         let sessions: [AppToken] = tokens.filter {
-            $0.stands(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)
+            $0.isValid(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)
         }
         try await write((found + sessions).map { ($0.revocationKey, []) }, of: site, using: writer)
         return true

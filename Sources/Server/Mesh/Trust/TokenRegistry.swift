@@ -15,7 +15,7 @@ package struct TokenRegistry: Sendable {
     let clock: NodeClock
 
     /// Detects later changes of access. Take it before the lookups that it covers. Does no I/O.
-    package var stamp: AccessStamp? { AccessStamp(store) }
+    package var validity: AccessValidity? { AccessValidity(store) }
 
     /// The valid token that has this secret, if any.
     ///
@@ -49,7 +49,7 @@ package struct TokenRegistry: Sendable {
             },
             uniquingKeysWith: { first, _ in first })
         let listed: [SiteTokens.Entry] = try SiteTokens(store: store).all(of: try resolve(site))
-            .filter { SessionMark(of: $0.token) == nil || $0.token.stands(at: store.milliseconds) }
+            .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.milliseconds) }
         return listed.map { token, author in
             TokenView(
                 name: token.name, allow: token.grants.map(\.text),

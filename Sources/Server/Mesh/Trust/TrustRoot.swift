@@ -26,7 +26,7 @@ package struct TrustRoot: Sendable {
         view: RootView, isCurrent: Bool
     ) {
         let next: RootDocument
-        do throws(TrustError) { next = try RootDocument(carried: encoded, of: root.meshID) } catch {
+        do throws(TrustError) { next = try RootDocument(bundle: encoded, of: root.meshID) } catch {
             throw MeshError(.rootRefused, "\(error)")
         }
         if next == root { return (try view(of: root, isNew: false, isMinimal: isMinimal), true) }
@@ -58,10 +58,10 @@ package struct TrustRoot: Sendable {
     }
 
     private func view(of root: RootDocument, isNew: Bool?, isMinimal: Bool) throws -> RootView {
-        let shown: RootDocument = isMinimal ? try root.with(Honours([])) : root
+        let shown: RootDocument = isMinimal ? try root.with(Allowlist([])) : root
         return RootView(
             meshId: root.meshID.description, name: root.name, version: root.version,
-            createdMs: root.current.created, isWhole: root.isWhole, secretEpoch: secretEpoch,
-            document: Hex.encode(shown.carried), isNew: isNew)
+            createdMs: root.current.created, isWhole: root.hasAllowlist, secretEpoch: secretEpoch,
+            document: Hex.encode(shown.bundle), isNew: isNew)
     }
 }

@@ -7,7 +7,7 @@
 package struct TrustService: Sendable {
     package let tokens: TokenRegistry
     package let pairings: PairingService
-    package let enrolments: EnrolmentDesk
+    package let enrolments: EnrolmentService
     package let revocations: RevocationRegistry
     package let fleetChanges: FleetRegistry
     package let root: TrustRoot

@@ -16,9 +16,9 @@ internal import Synchronization
 
 /// The key that encrypts a server's records at rest.
 public struct UnlockedKey: Sendable {
-    let seal: StorageSeal
+    let cipher: StorageCipher
 
-    init(_ key: Bytes32) { seal = StorageSeal(key) }
+    init(_ key: Bytes32) { cipher = StorageCipher(key) }
 
     /// Restores a key from `bytes`; nil unless there are 32 of them.
     public init?(_ bytes: [UInt8]) {
@@ -27,7 +27,7 @@ public struct UnlockedKey: Sendable {
     }
 
     /// The raw key, for passing to the next process in memory at a restart.
-    public var bytes: [UInt8] { seal.key.array }
+    public var bytes: [UInt8] { cipher.key.array }
 }
 
 /// Fetches an encrypted server's storage key from the peers that hold it in escrow, before the
@@ -37,15 +37,15 @@ public final class Unlocking: Sendable {
         case up(LinkID, Certificate)
         case message(LinkID, [UInt8])
         case down(LinkID)
-        case heard(Address)
+        case discovered(Address)
         case tick
-        case anew
+        case restart
     }
 
     private enum Outcome {
         case found(Bytes32)
         /// The root document or the certificate has changed, so all links must be verified again.
-        case anew
+        case restart
     }
 
     private let configuration: MeshConfiguration
@@ -87,18 +87,18 @@ public final class Unlocking: Sendable {
         try Sodium.start()
         let directory = configuration.directory
         guard directory.isJoined else { return nil }
-        let want: KeySearch.Want
+        let goal: KeySearch.Goal
         var keyID: Digest?
-        switch try directory.sealing() {
+        switch try directory.encryption() {
         case .none: return nil
-        case .under(let name):
-            if let known, known.seal.name == name {
-                try ServerLock(directory, keyID: name, logger: logger).open(key: known.seal.key)
+        case .enabled(let name):
+            if let known, known.cipher.keyID == name {
+                try ServerLock(directory, keyID: name, logger: logger).open(key: known.cipher.key)
                 return known
             }
             keyID = name
-            want = .key(name)
-        case .new:
+            goal = .key(name)
+        case .pending:
             guard !FileManager.default.fileExists(atPath: directory.database) else {
                 throw StoreError.unusable(
                     "\(directory.path)/sealed records no encryption key, but the database \(directory.database) exists; restore that file from a backup, or replace this server"
@@ -107,24 +107,24 @@ public final class Unlocking: Sendable {
             guard let key = Bytes32(Sodium.random(32)) else {
                 throw StoreError.unusable("the random number generator failed")
             }
-            want = .keeper(of: key)
+            goal = .escrow(of: key)
         }
         try configuration.checkDirectory()
         let directoryLock = try directory.lock()
         defer { withExtendedLifetime(directoryLock) {} }
         let lock = try ServerLock(directory, keyID: keyID, logger: logger)
         waits()
-        let offering = Task { await whileLocked(lock) }
+        let codeEntry = Task { await whileLocked(lock) }
         let unlocking = Unlocking(configuration, lock: lock, logger: logger)
         let result: Result<Bytes32, any Error>
-        do { result = .success(try await unlocking.run(want)) } catch { result = .failure(error) }
-        offering.cancel()
-        await offering.value
+        do { result = .success(try await unlocking.run(goal)) } catch { result = .failure(error) }
+        codeEntry.cancel()
+        await codeEntry.value
         try? await unlocking.group.shutdownGracefully()
         let key = try result.get()
         // A new key is adopted only once a peer escrows it, or it would be lost with the process.
-        if case .keeper = want {
-            try directory.write(sealing: .under(StorageSeal.name(of: key)))
+        if case .escrow = goal {
+            try directory.write(encryption: .enabled(StorageCipher.keyID(of: key)))
         }
         lock.open(key: key)
         return UnlockedKey(key)
@@ -134,46 +134,47 @@ public final class Unlocking: Sendable {
         Instant(nanoseconds: (ContinuousClock.now - started).nanoseconds)
     }
 
-    private func run(_ want: KeySearch.Want) async throws -> Bytes32 {
+    private func run(_ goal: KeySearch.Goal) async throws -> Bytes32 {
         while true {
-            if case .found(let key) = try await search(want) { return key }
+            if case .found(let key) = try await search(goal) { return key }
             try Task.checkCancellation()
         }
     }
 
-    private func search(_ want: KeySearch.Want) async throws -> Outcome {
+    private func search(_ goal: KeySearch.Goal) async throws -> Outcome {
         let identity = try configuration.directory.identity()
-        let (inbox, feed) = AsyncStream.makeStream(of: Item.self)
+        let (inbox, events) = AsyncStream.makeStream(of: Item.self)
         let connections = LinkTable()
-        let port = linkPort(identity, connections, feed: feed)
+        let port = linkPort(identity, connections, events: events)
         defer { port.stopDialling() }
-        let beacons = beaconPort(identity, feed)
+        let beacons = beaconPort(identity, events)
         let addresses =
-            configuration.directory.keepers() + SeedFiles(configuration.directory).candidates
+            configuration.directory.escrowAddresses()
+            + SeedFiles(configuration.directory).candidates
             + (configuration.seeds + identity.seeds).compactMap { Address($0) }
         var machine = KeySearch(
-            want, own: identity.certificate, root: identity.root, addresses: addresses, now: now)
+            goal, own: identity.certificate, root: identity.root, addresses: addresses, now: now)
         let ticking = Task { [configuration] in
             var count = 0
             while !Task.isCancelled {
                 if configuration.discovery, count % 60 == 0 { await beacons.refresh() }
                 count += 1
-                feed.yield(.tick)
+                events.yield(.tick)
                 try? await Task.sleep(for: .seconds(1))
             }
-            feed.finish()
+            events.finish()
         }
-        var outcome = Outcome.anew
+        var outcome = Outcome.restart
         loop: for await item in inbox {
             for effect in step(&machine, item) {
                 switch effect {
                 case .found(let key): outcome = .found(key)
-                case .enrol(let card): try take(card, identity, feed: feed)
+                case .enrol(let certificate): try adopt(certificate, identity, events: events)
                 default: perform(effect, port, connections: connections, own: identity.certificate)
                 }
             }
             if let key = lock.key { outcome = .found(key) }
-            if case .anew = item { break loop }
+            if case .restart = item { break loop }
             if case .found = outcome { break loop }
         }
         ticking.cancel()
@@ -184,13 +185,15 @@ public final class Unlocking: Sendable {
     }
 
     /// Saves the certificate that an operator has approved, and restarts the search with it.
-    private func take(
-        _ card: Certificate, _ identity: DataDirectory.Identity,
-        feed: AsyncStream<Item>.Continuation
+    private func adopt(
+        _ certificate: Certificate, _ identity: DataDirectory.Identity,
+        events: AsyncStream<Item>.Continuation
     ) throws {
-        guard try configuration.directory.adopt(card, instead: identity.certificate) else { return }
+        guard try configuration.directory.adopt(certificate, replacing: identity.certificate) else {
+            return
+        }
         logger.log(.approved, "An operator approved this server")
-        feed.yield(.anew)
+        events.yield(.restart)
     }
 
     private func step(_ machine: inout KeySearch, _ item: Item) -> [KeySearch.Effect] {
@@ -198,9 +201,9 @@ public final class Unlocking: Sendable {
         case .up(let id, let peer): return machine.linkUp(id, peer, now: now)
         case .message(let id, let bytes): return machine.receive(id, bytes)
         case .down(let id): machine.linkDown(id)
-        case .heard(let address): machine.hear(of: address, now: now)
+        case .discovered(let address): machine.addCandidate(at: address, now: now)
         case .tick: return machine.tick(now)
-        case .anew: break
+        case .restart: break
         }
         return []
     }
@@ -221,12 +224,12 @@ public final class Unlocking: Sendable {
             }
         case .send(let id, let message): connections[id]?.send([message.encoded])
         case .close(let id): connections[id]?.close()
-        case .note(.refused(.operatorsWord, let peer)):
+        case .note(.refused(.needsApproval, let peer)):
             let name = "\(own.ticket.site)/\(own.ticket.node)"
             logger.log(
                 .locked, "This server is locked until an operator releases its encryption key",
                 metadata: ["keeper": "\(peer)", "run": "meshctl unlock \(name)"])
-        case .note(.refused(.notKept, let peer)):
+        case .note(.refused(.notInEscrow, let peer)):
             logger.log(
                 .locked,
                 "This server is locked, and a peer that it asked does not hold its encryption key",
@@ -242,42 +245,42 @@ public final class Unlocking: Sendable {
 
     private func linkPort(
         _ identity: DataDirectory.Identity, _ connections: LinkTable,
-        feed: AsyncStream<Item>.Continuation
+        events: AsyncStream<Item>.Continuation
     ) -> LinkPort {
         let (directory, logger) = (configuration.directory, logger)
         let callbacks = LinkCallbacks(
             established: { connection, peer in
                 connections.add(connection, as: LinkID(connection.number))
-                feed.yield(.up(LinkID(connection.number), peer.certificate))
+                events.yield(.up(LinkID(connection.number), peer.certificate))
             },
             message: { connection, bytes in
-                feed.yield(.message(LinkID(connection.number), bytes))
+                events.yield(.message(LinkID(connection.number), bytes))
             },
             closed: { connection, _, _ in
                 _ = connections.remove(LinkID(connection.number))
-                feed.yield(.down(LinkID(connection.number)))
+                events.yield(.down(LinkID(connection.number)))
             },
             newRoot: { root in
                 do {
-                    if try directory.adopt(root) { feed.yield(.anew) }
+                    if try directory.adopt(root) { events.yield(.restart) }
                 } catch {
                     logger.log(.rootNotKept, "Cannot save the root document: \(error)")
                 }
             })
         return LinkPort(
-            group: group, identity: identity.ofLinks, callbacks: callbacks,
+            group: group, identity: identity.linkIdentity, callbacks: callbacks,
             proxy: configuration.proxy?.link,
             addresses: AddressStorage(initial: AddressFile(directory, logger: logger).load()))
     }
 
     /// Listens for the beacons of other servers, and sends none.
     private func beaconPort(
-        _ identity: DataDirectory.Identity, _ feed: AsyncStream<Item>.Continuation
+        _ identity: DataDirectory.Identity, _ events: AsyncStream<Item>.Continuation
     ) -> BeaconPort {
-        let budget = Mutex(Budget(perSecond: 50))
+        let limiter = Mutex(DatagramLimiter(perSecond: 50))
         let (ttl, lowest) = (configuration.beaconTTL, EngineLimits().beaconPortMin)
         return BeaconPort(group: group, settings: configuration.beacons) { arrival in
-            guard budget.withLock({ $0.take(at: ContinuousClock.now) }),
+            guard limiter.withLock({ $0.take(at: ContinuousClock.now) }),
                 let beacon = try? Beacon(
                     decoding: arrival.bytes, mesh: identity.root.meshID,
                     key: { identity.secrets[$0]?.beaconKey }),
@@ -285,7 +288,7 @@ public final class Unlocking: Sendable {
                 arrival.interface != nil || ttl > 1,
                 let address = HostPort.dialable(arrival.source, port: beacon.port)
             else { return }
-            feed.yield(.heard(address))
+            events.yield(.discovered(address))
         }
     }
 }

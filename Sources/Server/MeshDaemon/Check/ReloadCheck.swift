@@ -8,11 +8,12 @@ import MeshSetup
 /// release the locks that SQLite holds on them.
 enum ReloadCheck {
     static func run(_ source: SettingsSource) async throws {
-        let (lines, feed) = AsyncThrowingStream.makeStream(
+        let (lines, continuation) = AsyncThrowingStream.makeStream(
             of: String.self, bufferingPolicy: .bufferingNewest(16))
         _ = try ChildProcess(
-            arguments: ["--check"], settings: source, line: { feed.yield($0) },
-            exited: { feed.finish(throwing: $0 ? nil : SetupError("meshd --check failed")) })
+            arguments: ["--check"], settings: source, line: { continuation.yield($0) },
+            exited: { continuation.finish(throwing: $0 ? nil : SetupError("meshd --check failed")) }
+        )
         var output: [String] = []
         do {
             for try await line in lines { output.append(line) }

@@ -33,7 +33,7 @@ final class DevNetwork: Sendable {
     func restore(_ site: String) { state.withLock { _ = $0.offline.remove(site) } }
 
     /// Closes the site's links to other sites, and admits no new ones.
-    func cut(_ site: String) {
+    func disconnect(_ site: String) {
         let channels: [any Channel] = state.withLock { state in
             state.offline.insert(site)
             return state.tunnels.values.filter { $0.sites.contains(site) }.map(\.channel)

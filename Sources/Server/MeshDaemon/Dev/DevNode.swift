@@ -20,8 +20,8 @@ struct DevNode: Sendable {
     var meshAddress: String { mesh.localAddress }
 
     /// A new client of the node's admin socket.
-    func admin(patience: Duration = .seconds(30)) -> NodeClient {
-        NodeClient(.socket(data + "/admin.sock"), patience: patience)
+    func admin(timeout: Duration = .seconds(30)) -> NodeClient {
+        NodeClient(.socket(data + "/admin.sock"), timeout: timeout)
     }
 
     /// Chooses ports and settings. Node 1 takes the addresses that the user gave.

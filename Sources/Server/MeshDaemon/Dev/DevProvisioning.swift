@@ -87,7 +87,7 @@ struct DevProvisioning {
         defer { store.close() }
         for (name, policy) in layout.namespaces {
             let document = PolicyDocument(
-                of: name, policy, acknowledged: .local, created: now, key: keys.enrol,
+                of: name, policy, ackLevel: .local, created: now, key: keys.enrol,
                 mesh: keys.root.meshID)
             let write = Write(
                 .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,

@@ -43,11 +43,11 @@ struct DevPublisher {
             throw SetupError("\(rootFile) is not a valid key file")
         }
         let key = SigningKey(seed: try InitialKeys.randomSeed())
-        let charter = Charter(
+        let delegation = PublisherDelegation(
             channel: channel, epoch: 1, threshold: 1, keys: [key.publicKey.id], root: root,
             signers: [SigningKey(seed: seed)])
         var encoded = WireWriter()
-        charter.encode(to: &encoded)
+        delegation.encode(to: &encoded)
         let files: [String: [UInt8]] = [
             "publish-\(channel)-1-1.key": key.seed.array, "charter-\(channel)": encoded.bytes,
         ]
@@ -60,6 +60,6 @@ struct DevPublisher {
             manifestBytes: UInt32(manifest.encoded.count), totalBytes: manifest.byteCount,
             files: UInt32(manifest.files.count),
             created: UInt64(max(0, Date().timeIntervalSince1970 * 1000)))
-        return SignedRelease(release, charter: charter, mesh: root.meshID, signers: [key])
+        return SignedRelease(release, delegation: delegation, mesh: root.meshID, signers: [key])
     }
 }

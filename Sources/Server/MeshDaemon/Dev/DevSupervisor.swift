@@ -21,12 +21,12 @@ final class DevSupervisor: Sendable {
     private let layout: DevLayout
     private let processes = Mutex<[String: pid_t]>([:])
     private let events: AsyncStream<Event>
-    private let feed: AsyncStream<Event>.Continuation
+    private let continuation: AsyncStream<Event>.Continuation
 
     init(nodes: [DevNode], layout: DevLayout) {
         (self.nodes, self.layout) = (nodes, layout)
         // The loop in `run` waits for nothing else, so events do not accumulate.
-        (events, feed) = AsyncStream.makeStream(of: Event.self)
+        (events, continuation) = AsyncStream.makeStream(of: Event.self)
     }
 
     /// The process IDs by node name.
@@ -41,7 +41,7 @@ final class DevSupervisor: Sendable {
     }
 
     /// Starts a node unless it is running.
-    func start(_ node: DevNode) { feed.yield(.start([node])) }
+    func start(_ node: DevNode) { continuation.yield(.start([node])) }
 
     /// Ends a node without letting it hand anything over.
     func crash(_ node: DevNode) {
@@ -56,20 +56,20 @@ final class DevSupervisor: Sendable {
         let watchers: [Task<Void, Never>] = [
             Task {
                 for await signal in signals {
-                    feed.yield(signal == .sigusr1 ? .start(nodes) : .stop(nil))
+                    continuation.yield(signal == .sigusr1 ? .start(nodes) : .stop(nil))
                 }
             },
             Task {
                 do {
                     try await waitUntilFormed()
-                    feed.yield(.ready(banner: try await setUp()))
-                } catch { feed.yield(.stop(error)) }
+                    continuation.yield(.ready(banner: try await setUp()))
+                } catch { continuation.yield(.stop(error)) }
             },
         ]
         defer { for watcher in watchers { watcher.cancel() } }
         var (isReady, isStopping) = (false, false)
         var failure: (any Error)?
-        feed.yield(.start(nodes))
+        continuation.yield(.start(nodes))
         for await event in events {
             switch event {
             case .start(let wanted):
@@ -94,7 +94,7 @@ final class DevSupervisor: Sendable {
                 if isReady {
                     report("\(name) stopped (restart it with: kill -USR1 \(getpid()))")
                 } else {
-                    feed.yield(.stop(SetupError("\(name) failed to start")))
+                    continuation.yield(.stop(SetupError("\(name) failed to start")))
                 }
             }
             if isStopping, running.isEmpty { break }
@@ -107,8 +107,8 @@ final class DevSupervisor: Sendable {
             guard line != "meshd: ready" else { return }
             StandardStream.errors.write("\(node.name): \(line)\n".utf8)
         }
-        return try ChildProcess(settings: node.source, line: forward) { [feed] _ in
-            feed.yield(.exited(node.name))
+        return try ChildProcess(settings: node.source, line: forward) { [continuation] _ in
+            continuation.yield(.exited(node.name))
         }.id
     }
 
@@ -116,7 +116,7 @@ final class DevSupervisor: Sendable {
     private func waitUntilFormed() async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(30)
         for node in nodes {
-            let client: NodeClient = node.admin(patience: .seconds(5))
+            let client: NodeClient = node.admin(timeout: .seconds(5))
             while (try? await hasJoined(node.site, client)) != true {
                 guard .now < deadline else {
                     return report("\(node.name) does not see every server (run: meshctl peers)")

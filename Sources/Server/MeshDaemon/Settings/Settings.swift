@@ -14,7 +14,7 @@ struct SettingsError: Error, CustomStringConvertible {
 struct Settings {
     var mesh: MeshConfiguration = MeshConfiguration(dataDirectory: "")
     var api: APIConfiguration = APIConfiguration(adminSocket: "")
-    var logLevels: LogLevels = LogLevels(general: .info, ofParts: [:])
+    var logLevels: LogLevels = LogLevels(general: .info, bySubsystem: [:])
     var isJSONLog: Bool = false
     var joinTicket: String?
     var database: StoreOptions = StoreOptions()

@@ -18,7 +18,7 @@ struct LockedHandler: RequestHandler {
     let lock: ServerLock
     let audience: APIHandler.Audience
     let hosts: [String]
-    let bodies: Allowance
+    let bodies: Quota
 
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
         do { return Admission(try verdict(request)) } catch {
@@ -31,7 +31,7 @@ struct LockedHandler: RequestHandler {
     func decorate(_ response: inout Response, for request: Request) {
         response.headers[.cacheControl] = "no-store"
         if !response.headers.has(.contentSecurityPolicy) {
-            response.headers.add(Gatekeeper.answerFields)
+            response.headers.add(Gatekeeper.sandboxHeaders)
         }
     }
 
@@ -53,7 +53,7 @@ struct LockedHandler: RequestHandler {
         case .GET, .HEAD:
             return .respond(try isPage ? UnlockPage.form(lock.view) : Response.json(lock.view))
         case .POST:
-            let memory = Claim(on: bodies, for: Access.nobody.owner)
+            let memory = QuotaClaim(on: bodies, for: Access.anonymous.owner)
             return .accept(
                 Acceptance(limit: Self.bodyLimit, memory: memory, isUrgent: false) { request in
                     .read { try isPage ? submitForm(request) : submitJSON(request) }

@@ -11,31 +11,32 @@ internal import NIOHTTP1
 /// Reports applications' requests to the `ClientMonitor`, which detects failing or slow clients.
 struct ClientObserver: Sendable {
     /// Errors that do not count as failures, because a working application expects them.
-    private static let ordinary: Set<ErrorCode?> = [
+    private static let expectedErrors: Set<ErrorCode?> = [
         .notFound, .unknownContent, .floor, .ambiguous, .preconditionFailed, .cursorGone,
         // These have a health issue of their own.
         .revoked, .leaving, .diskFull,
     ]
-    private static let interactive: Set<Substring> = ["records", "batch", "query"]
-    private static let bulk: Set<Substring> = ["files", "changes", "statements"]
+    private static let interactivePaths: Set<Substring> = ["records", "batch", "query"]
+    private static let bulkPaths: Set<Substring> = ["files", "changes", "statements"]
     private static let bulkBytes: Int = 16 << 10
 
     let monitor: ClientMonitor
-    var access: Access = .nobody
+    var access: Access = .anonymous
     /// Who sent the request if it was not authenticated.
-    var rejected: ClientMonitor.Caller = .stranger
+    var rejected: ClientMonitor.Caller = .unauthenticated
 
     /// Nil for a person at the console.
     private var caller: ClientMonitor.Caller? {
         switch access {
-        case .token(let token): token.isOfApp ? .token(token.name) : nil
+        case .token(let token): token.isForApp ? .token(token.name) : nil
         case .local, .admin: .local
-        case .nobody: rejected
+        case .anonymous: rejected
         }
     }
 
     func observeCacheHit(of peer: Peer) {
-        guard let count = peer.countReplay(in: monitor.period), access != .nobody, let caller else {
+        guard let count = peer.countReplay(in: monitor.period), access != .anonymous, let caller
+        else {
             return
         }
         monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil, times: count)
@@ -46,7 +47,7 @@ struct ClientObserver: Sendable {
         let isSlow: Bool = (.now() - start).nanoseconds >= ClientMonitor.slowNanoseconds
         let failure: ClientMonitor.Failure? =
             isSlow || response.errorCode != nil ? failure(of: request, response) : nil
-        if case .nobody = access, failure == nil { return }
+        if case .anonymous = access, failure == nil { return }
         let isWrite: Bool =
             switch request.method {
             case .GET, .HEAD: false
@@ -57,7 +58,7 @@ struct ClientObserver: Sendable {
     }
 
     private func failure(of request: Request, _ response: Response) -> ClientMonitor.Failure? {
-        if let code = response.errorCode, Self.ordinary.contains(ErrorCode(rawValue: code)) {
+        if let code = response.errorCode, Self.expectedErrors.contains(ErrorCode(rawValue: code)) {
             return nil
         }
         // Imports and bridge connectors expect `exists` for log entries that they send again.
@@ -68,9 +69,9 @@ struct ClientObserver: Sendable {
         }
         let path: [Substring] = request.path.split(separator: "/", maxSplits: 3)
         guard path.count > 1, path.last != "dry-run" else { return nil }
-        let isInteractive: Bool = path[0] == "v1" && Self.interactive.contains(path[1])
+        let isInteractive: Bool = path[0] == "v1" && Self.interactivePaths.contains(path[1])
         if response.errorCode != nil {
-            guard isInteractive || path[0] == "content" || Self.bulk.contains(path[1])
+            guard isInteractive || path[0] == "content" || Self.bulkPaths.contains(path[1])
             else { return nil }
         } else {
             guard isInteractive, !response.hasWaited, request.body.count < Self.bulkBytes,
@@ -78,7 +79,7 @@ struct ClientObserver: Sendable {
             else { return nil }
         }
         let name: String =
-            isInteractive && access != .nobody && path.count > 2 ? String(path[2]) : ""
+            isInteractive && access != .anonymous && path.count > 2 ? String(path[2]) : ""
         return (response.errorCode, Name.isValid(name) ? name : nil)
     }
 }

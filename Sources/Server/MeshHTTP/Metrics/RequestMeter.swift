@@ -14,8 +14,8 @@ final class RequestMeter: Sendable {
         /// Responses by status class, from 1xx to 5xx.
         var classes = [UInt64](repeating: 0, count: 5)
         /// Responses by latency. The last bucket has no upper bound.
-        var times = [UInt64](repeating: 0, count: bounds.count + 1)
-        var seconds = 0.0
+        var buckets = [UInt64](repeating: 0, count: bounds.count + 1)
+        var totalSeconds = 0.0
     }
 
     private let counts = Mutex(Counts())
@@ -27,11 +27,11 @@ final class RequestMeter: Sendable {
             Metric.Sample($1, ("class", "\($0 + 1)xx"))
         }
         var (times, total) = ([Metric.Sample](), UInt64(0))
-        for (count, bound) in zip(counts.times, Self.bounds.map(\.description) + ["+Inf"]) {
+        for (count, bound) in zip(counts.buckets, Self.bounds.map(\.description) + ["+Inf"]) {
             total &+= count
             times.append(.init(total, ("le", bound), suffix: "_bucket"))
         }
-        times += [.init(counts.seconds, suffix: "_sum"), .init(total, suffix: "_count")]
+        times += [.init(counts.totalSeconds, suffix: "_sum"), .init(total, suffix: "_count")]
         return [
             Metric("http_requests_total", .counter, help: "Responses by status.", samples: classes),
             Metric(
@@ -46,13 +46,13 @@ final class RequestMeter: Sendable {
     func noteCacheHit() { cacheHits.wrappingAdd(1, ordering: .relaxed) }
 
     /// Records a response that starts now, given the arrival time of its request's head.
-    func note(_ status: HTTPResponseStatus, since head: NIODeadline) {
-        let (status, seconds) = (Int(status.code), Double((.now() - head).nanoseconds) / 1e9)
-        let place = Self.bounds.firstIndex { seconds <= $0 } ?? Self.bounds.count
+    func record(_ status: HTTPResponseStatus, since start: NIODeadline) {
+        let (status, seconds) = (Int(status.code), Double((.now() - start).nanoseconds) / 1e9)
+        let bucket = Self.bounds.firstIndex { seconds <= $0 } ?? Self.bounds.count
         counts.withLock { counts in
             if (100..<600).contains(status) { counts.classes[status / 100 - 1] &+= 1 }
-            counts.times[place] &+= 1
-            counts.seconds += seconds
+            counts.buckets[bucket] &+= 1
+            counts.totalSeconds += seconds
         }
     }
 }

@@ -10,11 +10,11 @@ internal import MeshTrust
 /// servers. Each shard counts only the servers that report to it.
 ///
 /// A missing shard fails the request: its sites must not look erased, or free of matches.
-struct ErasureGathering: Sendable {
-    let gathering: Gathering
+struct ErasureMerger: Sendable {
+    let gather: ScatterGather
 
-    private var partitions: PartitionService { gathering.forwarding.resources.partitions }
-    private var erasures: ErasureService { gathering.forwarding.resources.erasures.service }
+    private var partitions: PartitionService { gather.forwarder.resources.partitions }
+    private var erasures: ErasureService { gather.forwarder.resources.erasures.service }
 
     /// Collects the shards' items. An item about one site is taken only from that site's owner.
     private func items<View, Item>(
@@ -32,7 +32,7 @@ struct ErasureGathering: Sendable {
     }
 
     func preview() async throws -> Response {
-        let parts = try await gathering.parts(ErasurePreview.self)
+        let parts = try await gather.parts(ErasurePreview.self)
         try parts.requireComplete()
         var scopes: [String: ErasurePreview.Matches] = [:]
         for part in items(of: parts.byPartition, \.scopes, scope: \.scope) {
@@ -56,7 +56,7 @@ struct ErasureGathering: Sendable {
     }
 
     func list() async throws -> Response {
-        let parts = try await gathering.parts(ErasuresView.self)
+        let parts = try await gather.parts(ErasuresView.self)
         try parts.requireComplete()
         let all = merged(parts.byPartition.mapValues(\.erasures))
         let unlisted = parts.byPartition.values.map { $0.total &- $0.erasures.count }.reduce(0, &+)
@@ -66,18 +66,18 @@ struct ErasureGathering: Sendable {
     }
 
     func status() async throws -> Response {
-        let (call, forwarding, home) = (gathering.call, gathering.forwarding, partitions.home)
+        let (call, forwarder, home) = (gather.call, gather.forwarder, partitions.home)
         let (views, missing) = await partitions.gather { partition -> [ErasureView] in
             do {
                 let response =
                     partition == home
-                    ? try await forwarding.local(call)
-                    : try await forwarding.response(to: call, from: partition)
+                    ? try await forwarder.local(call)
+                    : try await forwarder.response(to: call, from: partition)
                 return [try response.decoded()]
             } catch let problem as Problem where problem.status == 404 { return [] }
         }
         if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
-        guard let view = merged(views).first else { return try await forwarding.local(call) }
+        guard let view = merged(views).first else { return try await forwarder.local(call) }
         return try .json(view)
     }
 

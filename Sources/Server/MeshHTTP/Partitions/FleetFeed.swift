@@ -20,17 +20,17 @@ struct FleetFeed: Sendable {
         case unavailable(MissingRange)
     }
 
-    private let forwarding: Forwarding
+    private let forwarder: ShardForwarder
     private let shares: [PartitionMap.Share]
     /// The request of each share.
     private let calls: [Call]
     private let start: FleetCursor
     private let follows: Bool
-    private var partitions: PartitionService { forwarding.resources.partitions }
+    private var partitions: PartitionService { forwarder.resources.partitions }
 
     /// Splits the request by range and validates each part, which reads the database.
-    init(_ call: Call, forwarding: Forwarding) throws {
-        let resources: Resources = forwarding.resources
+    init(_ call: Call, forwarder: ShardForwarder) throws {
+        let resources: Resources = forwarder.resources
         let request = try call.request.json(
             FeedRequest.self,
             members: [
@@ -44,9 +44,10 @@ struct FleetFeed: Sendable {
             part.body = Array(try JSONEncoder().encode(start.request(request, for: share.range)))
             try resources.changes.changes.validate(
                 part.body, access: call.access, share: share.range)
-            return Call(request: part, names: call.names, access: call.access, share: share.range)
+            return Call(
+                request: part, pathValues: call.pathValues, access: call.access, share: share.range)
         }
-        (self.forwarding, self.shares, self.start) = (forwarding, shares, start)
+        (self.forwarder, self.shares, self.start) = (forwarder, shares, start)
         follows = request.follow ?? true
     }
 
@@ -55,7 +56,7 @@ struct FleetFeed: Sendable {
         let (values, missing) = await partitions.gather { partition in
             var parts: [FeedBacklog] = []
             for (share, call) in zip(shares, calls) where share.owner == partition {
-                parts.append(try await forwarding.response(to: call, from: partition).decoded())
+                parts.append(try await forwarder.response(to: call, from: partition).decoded())
             }
             return parts
         }
@@ -137,7 +138,7 @@ struct FleetFeed: Sendable {
             var produce: (@Sendable (ResponseWriter) async throws -> Void)?
             if let owner = shares[index].owner {
                 do {
-                    let response = try await forwarding.response(to: calls[index], from: owner)
+                    let response = try await forwarder.response(to: calls[index], from: owner)
                     guard case .stream(let stream) = response.body else {
                         throw try response.decoded(as: Problem.self)
                     }

@@ -16,39 +16,39 @@ struct PartitionRouter: Sendable {
 
     let resources: Resources
     private var partitions: PartitionService { resources.partitions }
-    private var forwarding: Forwarding { Forwarding(resources: resources) }
+    private var forwarder: ShardForwarder { ShardForwarder(resources: resources) }
 
     /// A warning if the request selects another shard, and that can have no effect.
     func warning(about request: Request, to route: Route) -> String? {
         guard let name = request.headers[Self.selector] else { return nil }
         let ticket = resources.ticket
         let isDivided: Bool = resources.isPartitioned
-        let isHonoured: Bool =
+        let isSupported: Bool =
             switch route.placement {
             case .local: name == ticket.site
             case .feed: !isDivided && name == ticket.site
             default: isDivided || name == ticket.site
             }
-        return isHonoured ? nil : HeaderCheck.warning(ignoring: Self.selector.text)
+        return isSupported ? nil : HeaderCheck.warning(ignoring: Self.selector.text)
     }
 
     /// Returns nil, without reading the database, if this server handles the request alone.
-    func answer(_ call: Call, to route: Route) -> Answer? {
+    func dispatch(_ call: Call, to route: Route) -> HandlerResult? {
         guard resources.isPartitioned, !route.placement.isLocal else { return nil }
         guard partitions.hasMap else {
             return .later {
                 try await partitions.waitForMap()
-                guard let routed = answer(call, to: route) else {
-                    return try await forwarding.local(call)
+                guard let routed = dispatch(call, to: route) else {
+                    return try await forwarder.local(call)
                 }
                 return try await routed.response()
             }
         }
         // A consumer's cursor has parts even after all shards were merged into this one.
         if case .feed(let make) = route.placement {
-            return .later { try await make(try FleetFeed(call, forwarding: forwarding)) }
+            return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
-        guard partitions.isDivided else { return nil }
+        guard partitions.isSharded else { return nil }
         let site = Self.site(of: call, route)
         if let name = call.request.headers[Self.selector], site == nil || site == "*" {
             return .later { try await response(to: call, fromPartition: name) }
@@ -57,7 +57,7 @@ struct PartitionRouter: Sendable {
         switch route.placement {
         case .site: return site == "*" ? .later { try await partial(call, route) } : nil
         case .partial: return .later { try await partial(call, route) }
-        case .checkedByHandler: return .later { try await forwarding.local(omitting(call)) }
+        case .checkedByHandler: return .later { try await forwarder.local(omitting(call)) }
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
         case .inquiryOrNeighbour:
             // The handler reports a malformed name.
@@ -69,7 +69,7 @@ struct PartitionRouter: Sendable {
         case .erasure:
             return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
         case .gathered(let merge):
-            return .later { try await Gathering.response(to: call, forwarding, merge: merge) }
+            return .later { try await ScatterGather.response(to: call, forwarder, merge: merge) }
         case .local, .selected, .replicated, .feed: return nil
         }
     }
@@ -94,7 +94,7 @@ struct PartitionRouter: Sendable {
         if case .site(let site) = Scope(text)?.audience { site } else { nil }
     }
 
-    private func forward(_ call: Call, toOwnerOf site: String?) -> Answer? {
+    private func forward(_ call: Call, toOwnerOf site: String?) -> HandlerResult? {
         let ticket = resources.ticket
         guard let site, site != ticket.site, site != ticket.appSite else { return nil }
         let share = partitions.map.share(of: site)
@@ -102,7 +102,7 @@ struct PartitionRouter: Sendable {
         return .later {
             var failure: (any Error)?
             if let owner = share.owner {
-                do { return try await forwarding.response(to: call, from: owner) } catch {
+                do { return try await forwarder.response(to: call, from: owner) } catch {
                     failure = error
                 }
             }
@@ -114,7 +114,7 @@ struct PartitionRouter: Sendable {
 
     private func response(to call: Call, fromOwnerOf site: String?) async throws -> Response {
         guard let answer = forward(call, toOwnerOf: site) else {
-            return try await forwarding.local(call)
+            return try await forwarder.local(call)
         }
         return try await answer.response()
     }
@@ -123,8 +123,8 @@ struct PartitionRouter: Sendable {
         guard partitions.map.partitions.contains(where: { $0.site == name }) else {
             throw Problem.notFound("there is no shard '\(name)'; see /v1/partitions")
         }
-        guard name != partitions.home else { return try await forwarding.local(call) }
-        do { return try await forwarding.response(to: call, from: name) } catch {
+        guard name != partitions.home else { return try await forwarder.local(call) }
+        do { return try await forwarder.response(to: call, from: name) } catch {
             // Released versions of meshctl strip this prefix, so its wording must stay.
             throw Problem(.partitionUnavailable, "partition \(name) is unavailable: \(error)")
         }
@@ -160,9 +160,9 @@ struct PartitionRouter: Sendable {
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
         guard Name.isValidNamespace(subject), try partitions.directory.isKnownPerSite(subject)
         else {
-            return try await forwarding.local(call)
+            return try await forwarder.local(call)
         }
-        return try await Gathering.response(to: call, forwarding) { try await $0.diagnosis() }
+        return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }
     }
 
     /// The shard that planned a revocation has the lists of commits that it names.
@@ -175,7 +175,7 @@ struct PartitionRouter: Sendable {
         {
             return response
         }
-        return try await forwarding.local(call)
+        return try await forwarder.local(call)
     }
 
     private func omitting(_ call: Call) -> Call {
@@ -201,7 +201,7 @@ struct PartitionRouter: Sendable {
             try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
         let own: Call = isPartial ? omitting(call) : call
         var response: Response
-        do { response = try await forwarding.local(own) } catch let problem as Problem
+        do { response = try await forwarder.local(own) } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue
         {
             // Another shard may have what this one lacks.

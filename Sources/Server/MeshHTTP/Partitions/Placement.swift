@@ -39,7 +39,7 @@ enum Placement: Sendable {
     case erasure
     /// Without a site, all shards, with their responses merged. The router marks the result
     /// as partial if one of them does not respond.
-    case gathered(@Sendable (Gathering) async throws -> Response)
+    case gathered(@Sendable (ScatterGather) async throws -> Response)
     /// All shards, each for its own range of a paged feed.
     case feed(@Sendable (FleetFeed) async throws -> Response)
 

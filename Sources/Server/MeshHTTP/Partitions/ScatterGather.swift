@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// Sends a request to every shard (partition) of the centre and merges the responses. Each shard
 /// owns a hash range of sites.
-struct Gathering: Sendable {
+struct ScatterGather: Sendable {
     struct Parts<View: Sendable> {
         let local: View
         let byPartition: [String: View]
@@ -38,16 +38,16 @@ struct Gathering: Sendable {
     private static let siteStates = ["dark", "partly", "troubled", "behind", "unknown", "well"]
 
     let call: Call
-    let forwarding: Forwarding
+    let forwarder: ShardForwarder
     private let gaps: Gaps = Gaps()
 
     /// Runs `merge`, and marks its response as partial if a shard did not respond.
     static func response(
-        to call: Call, _ forwarding: Forwarding, merge: (Gathering) async throws -> Response
+        to call: Call, _ forwarder: ShardForwarder, merge: (ScatterGather) async throws -> Response
     ) async throws -> Response {
-        let gathering: Gathering = Gathering(call: call, forwarding: forwarding)
-        var response: Response = try await merge(gathering)
-        if let omission = Omission(unavailable: gathering.gaps.missing.withLock { $0 }) {
+        let gather: ScatterGather = ScatterGather(call: call, forwarder: forwarder)
+        var response: Response = try await merge(gather)
+        if let omission = Omission(unavailable: gather.gaps.missing.withLock { $0 }) {
             try response.markPartial(omission)
         }
         return response
@@ -55,11 +55,11 @@ struct Gathering: Sendable {
 
     /// Asks this server first, so that a bad request fails as it does without shards.
     func parts<View: Decodable & Sendable>(_ type: View.Type) async throws -> Parts<View> {
-        let partitions = forwarding.resources.partitions
-        let local: View = try await forwarding.local(call).decoded()
+        let partitions = forwarder.resources.partitions
+        let local: View = try await forwarder.local(call).decoded()
         let (values, missing) = await partitions.gather { partition in
             partition == partitions.home
-                ? local : try await forwarding.response(to: call, from: partition).decoded()
+                ? local : try await forwarder.response(to: call, from: partition).decoded()
         }
         gaps.missing.withLock { $0 += missing }
         return Parts(local: local, byPartition: values, missing: missing, map: partitions.map)
@@ -111,9 +111,9 @@ struct Gathering: Sendable {
 
     /// Each scope is reported by the shard that a request for its records would reach.
     func scopes() async throws -> Response {
-        let resources: Resources = forwarding.resources
+        let resources: Resources = forwarder.resources
         guard try resources.partitions.directory.isKnownPerSite(call.name) else {
-            return try await forwarding.local(call)
+            return try await forwarder.local(call)
         }
         func site(_ entry: ScopesView.Entry) -> String {
             guard case .site(let site) = Scope(entry.scope)?.audience else {
@@ -156,17 +156,17 @@ struct Gathering: Sendable {
                 part.channels.first { $0.channel == channel.channel }
             }
             var channel = channel
-            func lines(_ part: ContentView) -> [ServerContentView] {
+            func servers(_ part: ContentView) -> [ServerContentView] {
                 find(part).map { $0.servers + [$0.own] } ?? []
             }
             // Each shard assesses its own servers.
-            let ofPartitions = parts.byPartition.sorted { $0.key < $1.key }
-                .flatMap { site, part in lines(part).filter { $0.site == site } }
-            let ofSites = parts.owned(lines, site: \.site).filter {
+            let centralServers = parts.byPartition.sorted { $0.key < $1.key }
+                .flatMap { site, part in servers(part).filter { $0.site == site } }
+            let siteServers = parts.owned(servers, site: \.site).filter {
                 parts.byPartition[$0.site] == nil
             }
             let own = (channel.own.site, channel.own.node)
-            channel.servers = (ofPartitions + ofSites).filter { ($0.site, $0.node) != own }
+            channel.servers = (centralServers + siteServers).filter { ($0.site, $0.node) != own }
             let releases = parts.byPartition.values.compactMap(find).flatMap(\.releases)
             channel.releases = channel.releases.map { Self.countStages(of: $0, in: releases) }
             return channel

@@ -12,7 +12,7 @@ internal import NIOHTTP1
 
 /// Forwards admitted requests between the shards (partitions) of the centre over their peer links,
 /// and serves those that arrive. The article `LinkProtocol` specifies the messages.
-struct Forwarding: Sendable {
+struct ShardForwarder: Sendable {
     static let topic = "http"
 
     private struct RequestHead: Codable {
@@ -136,14 +136,14 @@ struct Forwarding: Sendable {
         guard !match.route.placement.isLocal else {
             throw Problem.forbidden("\(match.route.path) is not served to other shards")
         }
-        try access.demand(match.route.permission)
+        try access.require(match.route.permission)
         if match.route.body.limit.isStreamed {
             try request.streamBody {
                 try await relay.send([])
                 return try await relay.expect()
             }
         }
-        var call = Call(request: request, names: match.names, access: access)
+        var call = Call(request: request, pathValues: match.pathValues, access: access)
         call.share = head.share.flatMap { SiteRange($0) }
         return call
     }

@@ -45,7 +45,9 @@ struct AcknowledgementResource: Sendable {
         if acknowledgement.pending.isEmpty { return nil }
         let items = acknowledgement.pending.prefix(positionsMax).map { position in
             let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
-            return (scope: scope, place: "\(position.dot.author.life)-\(position.dot.sequence)")
+            return (
+                scope: scope, place: "\(position.dot.author.generation)-\(position.dot.sequence)"
+            )
         }
         guard let first = items.first else { return nil }
         let also = items.dropFirst().map { "\($0.scope):\($0.place)" }.joined(separator: ",")
@@ -65,7 +67,7 @@ struct AcknowledgementResource: Sendable {
             throw Problem(
                 .badPlace, "'\(text)' is not a log position; use the URL that the write returned")
         }
-        let author = Author(node: node, life: Life(life))
+        let author = Author(node: node, generation: WriterGeneration(life))
         return LogPosition(scope: scope, dot: Dot(author: author, sequence: sequence))
     }
 }

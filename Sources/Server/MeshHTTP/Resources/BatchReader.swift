@@ -82,18 +82,18 @@ struct BatchReader {
         }
         return Batch(
             site: site,
-            writes: try writes.enumerated().map { index, one in
+            writes: try writes.enumerated().map { index, parsed in
                 currentWrite = index
-                guard let name = one.namespace ?? namespace else {
+                guard let name = parsed.namespace ?? namespace else {
                     throw Problem(
                         .unknownNamespace,
                         "it has no namespace; set one on the write or on the batch")
                 }
-                var write = MeshWrite(try operation(one), key: one.key ?? [], in: name)
-                write.conditions = try conditions(one)
-                write.series = one.series
-                write.ttl = try one.ttl.map { try TimeToLive.parse($0) }
-                write.isParsedJSON = one.usualType == "application/json"
+                var write = MeshWrite(try operation(parsed), key: parsed.key ?? [], in: name)
+                write.conditions = try conditions(parsed)
+                write.series = parsed.series
+                write.ttl = try parsed.ttl.map { try TimeToLive.parse($0) }
+                write.isParsedJSON = parsed.defaultType == "application/json"
                 currentWrite = nil
                 return write
             })
@@ -106,9 +106,9 @@ struct BatchReader {
         var key: [UInt8]?
         var contentType: String?
         var body: [UInt8]?
-        var bodies = 0
+        var bodyCount = 0
         /// The media type implied by `text`, `base64` or `value`.
-        var usualType = ""
+        var defaultType = ""
         var by: Int64?
         var floor: Int64?
         var series: String?
@@ -116,80 +116,81 @@ struct BatchReader {
         var ifAbsent = false
         var ttl: String?
 
-        mutating func take(_ body: [UInt8]?, of type: String) {
+        mutating func setBody(_ body: [UInt8]?, of type: String) {
             self.body = body
-            usualType = type
-            bodies += 1
+            defaultType = type
+            bodyCount += 1
         }
     }
 
     /// The members for which null means absent.
-    private static let optional: Set = [
+    private static let nullable: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
         "floor", "ttl", "series",
     ]
 
     private mutating func members() throws -> Members {
-        var found = Members()
+        var parsed = Members()
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
-            if json.kind == .null, Self.optional.contains(name), try json.isNull() { continue }
+            if json.kind == .null, Self.nullable.contains(name), try json.isNull() { continue }
             switch name {
-            case "op": found.op = try json.text()
-            case "namespace": found.namespace = try json.text()
-            case "key": found.key = try json.string()
-            case "content_type": found.contentType = try json.text()
-            case "text": found.take(try json.string(), of: "text/plain; charset=utf-8")
+            case "op": parsed.op = try json.text()
+            case "namespace": parsed.namespace = try json.text()
+            case "key": parsed.key = try json.string()
+            case "content_type": parsed.contentType = try json.text()
+            case "text": parsed.setBody(try json.string(), of: "text/plain; charset=utf-8")
             case "base64":
-                found.take(
+                parsed.setBody(
                     Data(base64Encoded: try json.text()).map { Array($0) },
                     of: "application/octet-stream")
-            case "value": found.take(try json.raw(), of: "application/json")
-            case "by": found.by = try json.integer()
-            case "floor": found.floor = try json.integer()
-            case "series": found.series = try json.text()
-            case "ttl": found.ttl = try json.text()
-            case "if_match": found.ifMatch = try json.text()
-            case "if_absent": found.ifAbsent = try json.bool()
+            case "value": parsed.setBody(try json.raw(), of: "application/json")
+            case "by": parsed.by = try json.integer()
+            case "floor": parsed.floor = try json.integer()
+            case "series": parsed.series = try json.text()
+            case "ttl": parsed.ttl = try json.text()
+            case "if_match": parsed.ifMatch = try json.text()
+            case "if_absent": parsed.ifAbsent = try json.bool()
             default: throw json.failure("it has an unknown member '\(name)'")
             }
         }
-        return found
+        return parsed
     }
 
-    private func operation(_ found: Members) throws -> MeshWrite.Operation {
-        guard let op = found.op.flatMap(Operation.init) else {
+    private func operation(_ parsed: Members) throws -> MeshWrite.Operation {
+        guard let op = parsed.op.flatMap(Operation.init) else {
             throw Problem(
                 .badOp,
-                "'\(found.op ?? "")' is not put, delete, increment or patch")
+                "'\(parsed.op ?? "")' is not put, delete, increment or patch")
         }
-        guard (found.by != nil) == (op == .increment) else {
+        guard (parsed.by != nil) == (op == .increment) else {
             throw Problem(
                 .badBody, "an increment needs 'by', and no other write takes it")
         }
-        guard found.floor == nil || (op == .increment && found.floor == 0) else {
+        guard parsed.floor == nil || (op == .increment && parsed.floor == 0) else {
             throw Problem(
                 .badBody, "'floor' must be 0, and only an increment takes it")
         }
-        guard found.contentType == nil || op == .put else {
+        guard parsed.contentType == nil || op == .put else {
             throw Problem(.badContentType, "only a put takes 'content_type'")
         }
         let takesValue = op == .put || op == .patch
-        guard found.bodies == 0 || takesValue else {
+        guard parsed.bodyCount == 0 || takesValue else {
             throw Problem(.badBody, "it is \(op.rawValue), which takes no value")
         }
         switch op {
         case .delete: return .delete
-        case .increment: return .increment(found.by ?? 0, hasFloor: found.floor != nil)
+        case .increment: return .increment(parsed.by ?? 0, hasFloor: parsed.floor != nil)
         case .put, .patch:
-            guard let body = found.body, found.bodies == 1 else {
+            guard let body = parsed.body, parsed.bodyCount == 1 else {
                 throw Problem(
                     .badBody,
                     "it needs exactly one of 'text', 'value' and valid 'base64'")
             }
             let isLegacyJSON = isLegacy && (try? StrictJSON.check(body)) != nil
-            let type = found.contentType ?? (isLegacyJSON ? "application/json" : found.usualType)
-            guard op == .put || found.usualType == "application/json" else {
+            let type =
+                parsed.contentType ?? (isLegacyJSON ? "application/json" : parsed.defaultType)
+            guard op == .put || parsed.defaultType == "application/json" else {
                 throw Problem(.badBody, "a patch must be given as 'value'")
             }
             return op == .patch ? .patch(body) : .put(body, contentType: type)
@@ -203,8 +204,8 @@ struct BatchReader {
         case patch
     }
 
-    private func conditions(_ found: Members) throws -> [MeshWrite.Condition] {
-        switch (found.ifMatch, found.ifAbsent) {
+    private func conditions(_ parsed: Members) throws -> [MeshWrite.Condition] {
+        switch (parsed.ifMatch, parsed.ifAbsent) {
         case (nil, false): return []
         case (nil, true): return [.absent]
         case (let tag?, false): return [tag == "*" ? .exists : .matches([tag])]

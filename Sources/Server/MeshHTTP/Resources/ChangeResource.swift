@@ -11,7 +11,7 @@ internal import NIOHTTP1
 /// `/v1/changes`: the change feed as server-sent events or as lines of JSON.
 struct ChangeResource: Sendable {
     let changes: ChangeService
-    let feeds: Allowance
+    let feeds: Quota
     let isLegacy: Bool
 
     func get(_ call: Call) throws -> Response {
@@ -51,7 +51,7 @@ extension Response {
     /// Streams a change feed, and holds the client's claim until `send` ends. A write detects a
     /// client that has gone, at the next heartbeat at the latest.
     static func feed(
-        _ type: String, follows: Bool, claim: Claim, warning: String?,
+        _ type: String, follows: Bool, claim: QuotaClaim, warning: String?,
         send: @escaping @Sendable (ResponseWriter) async throws -> Void
     ) -> Response {
         var response = Response(
@@ -99,11 +99,11 @@ extension ChangeResource {
     ]
 }
 
-extension Allowance {
+extension Quota {
     /// Counts one open feed or live query against a client's share.
-    func claimFeed(for access: Access) throws -> Claim {
-        let claim = Claim(on: self, for: access.owner)
-        guard claim.take(1) else {
+    func claimFeed(for access: Access) throws -> QuotaClaim {
+        let claim = QuotaClaim(on: self, for: access.owner)
+        guard claim.acquire(1) else {
             throw Problem(
                 .tooManyFeeds,
                 "the server allows \(ChangeHub.waitersMax) open feeds, and half of them per client; close some"
@@ -167,9 +167,11 @@ private struct FeedFormat: Sendable {
     private func append(_ record: MeshRecord, to buffer: inout ByteBuffer) {
         var view = RecordView(record, hasValue: hasValues)
         (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
-        view.life = record.dot.map { String($0.author.life.value) }
+        view.life = record.dot.map { String($0.author.generation.value) }
         view.removal = record.removal
-        view.cause = record.cause.map { "\($0.author.node)/\($0.author.life.value)/\($0.sequence)" }
+        view.cause = record.cause.map {
+            "\($0.author.node)/\($0.author.generation.value)/\($0.sequence)"
+        }
         var json = JSONWriter()
         view.write(to: &json)
         if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }

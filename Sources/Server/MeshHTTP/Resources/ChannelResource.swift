@@ -19,7 +19,7 @@ struct ChannelResource {
     func list() async throws -> Response {
         let assessed = try await fleet.content()
         let overview = assessed.overview
-        let ranges = partitions.isDivided ? partitions.map.ranges(ownedBy: partitions.home) : [.all]
+        let ranges = partitions.isSharded ? partitions.map.ranges(ownedBy: partitions.home) : [.all]
         var view = ContentView(
             channels: overview.channels.compactMap { Self.view($0, assessed, counting: ranges) },
             freshSeconds: overview.heartbeatAge?.seconds)
@@ -41,7 +41,7 @@ struct ChannelResource {
         _ report: ChannelReport, _ assessed: AssessedContent, counting ranges: [SiteRange]
     ) -> ChannelView? {
         guard let own = assessed.own[report.channel] else { return nil }
-        let left = report.own.bytesAll - min(report.own.bytesAll, report.own.bytesHere)
+        let left = report.own.totalBytes - min(report.own.totalBytes, report.own.storedBytes)
         return ChannelView(
             channel: report.channel, own: own, bytesPerSecond: report.rate,
             expectedSeconds: report.rate > 1 && left > 0 ? Double(left) / report.rate : nil,

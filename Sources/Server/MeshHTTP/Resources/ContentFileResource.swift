@@ -19,7 +19,7 @@ struct ContentFileResource {
     /// Serves a file, with conditional and range requests (RFC 9110, §13 and §14).
     ///
     /// The response is immediate unless the file has to be verified first.
-    func get(_ request: Request) throws -> Answer {
+    func get(_ request: Request) throws -> HandlerResult {
         let path = request.path
         guard let decoded = path.percentDecoded, !decoded.utf8.contains(0) else {
             throw Problem(.badPath, "the path has a malformed percent escape")
@@ -43,14 +43,14 @@ struct ContentFileResource {
         let hash = request.query.isEmpty ? nil : request.parameter("hash")
         let (release, found) = try Self.find(name, isFolder: isFolder, hash: hash, in: channel)
         // A URL with a hash is cached as immutable, so it never gets a precompressed variant.
-        let isNamed = hash == found.etag
+        let isPinned = hash == found.etag
         let chosen =
-            isNamed
+            isPinned
             ? (file: found, coding: nil, mayDiffer: false)
             : Self.variant(of: found, in: release, for: request)
         var fields: Fields = [
             .eTag: "\"\(chosen.file.etag)\"", .release: "\(release.number)", .acceptRanges: "bytes",
-            .cacheControl: isNamed
+            .cacheControl: isPinned
                 ? "private, max-age=31536000, immutable" : "no-cache",
         ]
         if chosen.mayDiffer { fields[.vary] = "Accept-Encoding" }
@@ -118,12 +118,12 @@ struct ContentFileResource {
     private static func variant(
         of file: ServedRelease.File, in release: ServedRelease, for request: Request
     ) -> (file: ServedRelease.File, coding: String?, mayDiffer: Bool) {
-        let others = codings.compactMap { coding, ending in
-            release.file(file.path + ending).map { (coding, $0) }
+        let variants = codings.compactMap { coding, suffix in
+            release.file(file.path + suffix).map { (coding, $0) }
         }
         let field = request.headers[.acceptEncoding]
-        let taken = others.first { !$1.isDamaged && Accept.names($0, in: field) }
-        return (taken?.1 ?? file, taken?.0, !others.isEmpty)
+        let accepted = variants.first { !$1.isDamaged && Accept.lists($0, in: field) }
+        return (accepted?.1 ?? file, accepted?.0, !variants.isEmpty)
     }
 }
 

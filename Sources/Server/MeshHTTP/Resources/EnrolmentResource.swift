@@ -8,7 +8,7 @@ internal import NIOHTTP1
 
 /// Approves new servers, lists their certificates, and unlocks their encrypted stores.
 struct EnrolmentResource: Sendable {
-    let enrolments: EnrolmentDesk
+    let enrolments: EnrolmentService
 
     func list() async throws -> Response {
         try .json(EnrolmentsView(waiting: await enrolments.waiting()))

@@ -9,7 +9,7 @@ internal import NIOHTTP1
 /// `POST /v1/changes`: the change feed in pages, with progress that any server can resume from.
 struct FeedPageResource: Sendable {
     let changes: ChangeService
-    let feeds: Allowance
+    let feeds: Quota
 
     func post(_ call: Call) throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)

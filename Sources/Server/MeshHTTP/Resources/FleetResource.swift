@@ -27,15 +27,15 @@ struct FleetResource: Sendable {
 
     func discovery() async throws -> Response { try .json(try await service.discovery()) }
 
-    func why(_ call: Call) async throws -> Response {
+    func diagnose(_ call: Call) async throws -> Response {
         try .json(try await service.why(try Call.subject(call.last)))
     }
 
     func digests(_ call: Call) throws -> Response {
-        try .json(try service.digests(of: call.names.first) { call.access.mayRead($0) })
+        try .json(try service.digests(of: call.pathValues.first) { call.access.mayRead($0) })
     }
 
-    func ask(_ call: Call) async throws -> Response {
+    func queryRemote(_ call: Call) async throws -> Response {
         let reply = try await service.inquiries.ask(
             try Call.subject(call.last), topic: call.request.parameter("question") ?? "status",
             subject: call.request.parameter("subject"))
@@ -100,7 +100,7 @@ extension FleetResource {
                     "subject", "The subject of `why`.", schema: ["type": "string", "maxLength": 60]),
             ],
             responses: [.ok(FleetSchemas.inquiryResult)],
-            handler: .task { try await $0.fleet.ask($1) }),
+            handler: .task { try await $0.fleet.queryRemote($1) }),
         .polled(
             "/v1/sites",
             summary: "List the sites, the least healthy first.",
@@ -129,8 +129,8 @@ extension FleetResource {
             .GET, "/v1/why/\(rest: subject)",
             summary: "Explain why a server, scope or address is not in sync.",
             permission: .operatorGrant(.read), placement: .diagnosis, disk: .diagnostics,
-            responses: [.ok(FleetSchemas.why)],
-            handler: .task { try await $0.fleet.why($1) }),
+            responses: [.ok(FleetSchemas.diagnosis)],
+            handler: .task { try await $0.fleet.diagnose($1) }),
         Route(
             .POST, "/v1/leave",
             summary: "Leave the mesh once another server has all of this server's data.",

@@ -13,8 +13,8 @@ enum IncidentResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/incidents", summary: "List incidents.", permission: .operatorGrant(.read),
-            placement: .gathered { gathering in
-                let parts = try await gathering.parts(IncidentsView.self)
+            placement: .gathered { gather in
+                let parts = try await gather.parts(IncidentsView.self)
                 let all: [IncidentView] = parts.byPartition.flatMap { partition, view in
                     view.incidents.filter { incident in
                         let isPartition: Bool = parts.byPartition[incident.site] != nil

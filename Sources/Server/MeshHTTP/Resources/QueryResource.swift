@@ -13,11 +13,13 @@ struct QueryResource: Sendable {
     static let listParameters = QueryParameters.listNames
 
     let queries: QueryService
-    let feeds: Allowance
+    let feeds: Quota
     let freshness: SiteFreshness
 
     /// Runs the query in the URL of a list, or `list` if there is none.
-    func find(_ call: Call, orList list: @escaping @Sendable () throws -> Answer) throws -> Answer {
+    func find(_ call: Call, orList list: @escaping @Sendable () throws -> HandlerResult) throws
+        -> HandlerResult
+    {
         let parameters = try call.request.parameters()
         let isPlain = parameters.allSatisfy {
             Self.listParameters.contains($0.name) && !QueryParameters.resemblesFilter($0)
@@ -43,7 +45,7 @@ struct QueryResource: Sendable {
     }
 
     /// A query across sites also says which of them are stale.
-    private func answer(_ query: Query, _ call: Call) throws -> Answer {
+    private func answer(_ query: Query, _ call: Call) throws -> HandlerResult {
         let isScan: Bool = query.scan != nil && !call.accepts("text/event-stream")
         if query.sites != .all, !isScan { return .now(try respond(to: query, call)) }
         return .later {
@@ -65,7 +67,7 @@ struct QueryResource: Sendable {
         var query = Query(namespace, at: .one(queries.defaultSite))
         do {
             try QueryParameters.apply(parameters, to: &query, definition)
-        } catch let refusal as QueryRefusal {
+        } catch let refusal as QueryError {
             throw Problem(.badSelector, refusal.description)
         } catch QueryParameters.Failure.values(let text) {
             throw Problem(.badValues, "values must be 'true' or 'false', not '\(text)'")
@@ -107,7 +109,7 @@ struct QueryResource: Sendable {
                 defer { claim.release() }
                 var sent = live.first
                 if known != sent.tag { try await writer.write(Self.event(sent)) }
-                for await _ in live.wakes {
+                for await _ in live.wakeups {
                     guard try live.isAuthorized() else { return }
                     guard let next = try live.current() else { continue }
                     try await writer.write(Self.events(from: sent, to: next))

@@ -15,7 +15,7 @@ struct RecordResource: Sendable {
     let records: RecordService
     let changes: ChangeService
 
-    func get(_ call: Call) throws -> Answer {
+    func get(_ call: Call) throws -> HandlerResult {
         let key = try call.key()
         let found = try records.reader.versions(
             of: key, in: call.name, site: call.site, as: call.access,
@@ -63,7 +63,7 @@ struct RecordResource: Sendable {
         return Response(status: .ok, headers: headers, body: .bytes(ByteBuffer(bytes: record.body)))
     }
 
-    func list(_ call: Call) throws -> Answer {
+    func list(_ call: Call) throws -> HandlerResult {
         let (reader, after) = (records.reader, call.request.parameter("after"))
         let listing = try reader.listing(
             of: call.name, prefix: call.request.parameter("prefix") ?? "", site: call.site,

@@ -17,7 +17,7 @@ struct RootResource: Sendable {
 
     func put(_ call: Call) throws -> Response {
         let (view, isCurrent) = try root.adopt(
-            try call.request.body(upTo: RootDocument.carriedBytesMax),
+            try call.request.body(upTo: RootDocument.bundleBytesMax),
             isMinimal: call.prefersMinimal)
         return try .json(view, status: isCurrent ? .ok : .accepted, headers: headers(for: call))
     }

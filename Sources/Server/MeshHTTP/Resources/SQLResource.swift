@@ -20,7 +20,7 @@ struct SQLResource: Sendable {
         try SQLStatements.requireAdHoc(call.access)
         let request: SQLRequest
         do { request = try SQLRequest(reading: call.request.body) } catch let refusal
-            as QueryRefusal
+            as QueryError
         {
             throw Problem(.badSelector, refusal.description)
         }
@@ -193,10 +193,10 @@ struct SQLRequest {
             case "seconds":
                 let number = try json.integer()
                 guard (1...Self.secondsMax).contains(number) else {
-                    throw QueryRefusal("'seconds' must be 1 to \(Self.secondsMax)")
+                    throw QueryError("'seconds' must be 1 to \(Self.secondsMax)")
                 }
                 seconds = Int(number)
-            default: throw QueryRefusal("unknown member '\(name)'")
+            default: throw QueryError("unknown member '\(name)'")
             }
         }
     }

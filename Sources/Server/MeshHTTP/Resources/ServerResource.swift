@@ -47,7 +47,7 @@ struct ServerResource: Sendable {
     }
 
     /// Applications should use another server while this probe fails.
-    func readiness() async -> Response { Self.probe(failure: await control.obstacle()) }
+    func readiness() async -> Response { Self.probe(failure: await control.unreadyReason()) }
 
     private static func probe(failure: String?) -> Response {
         var response = Response.plain((failure ?? "ok") + "\n")

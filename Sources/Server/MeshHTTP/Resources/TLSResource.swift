@@ -50,8 +50,8 @@ struct TLSResource: Sendable {
     }
 
     /// The merged page ends where the shortest shard's page ends.
-    private static func merge(_ gathering: Gathering) async throws -> Response {
-        let parts = try await gathering.parts(TLSCertificatesView.self)
+    private static func merge(_ gather: ScatterGather) async throws -> Response {
+        let parts = try await gather.parts(TLSCertificatesView.self)
         let next: String? = parts.byPartition.values.compactMap(\.next).min()
         let sites: [TLSCertificatesView.Site] = parts.owned(\.sites, site: \.site)
             .filter { $0.site <= next ?? $0.site }.sorted { $0.site < $1.site }

@@ -24,7 +24,7 @@ final class WriteResource: Sendable {
         (self.acknowledgements, self.sites) = (acknowledgements, sites)
     }
 
-    func put(_ call: Call) throws -> Answer {
+    func put(_ call: Call) throws -> HandlerResult {
         let type = call.request.headers[.contentType] ?? "application/octet-stream"
         let put: MeshWrite.Operation = .put(call.request.body, contentType: type)
         guard type == FileHead.contentType else { return try write(put, call) }
@@ -36,10 +36,10 @@ final class WriteResource: Sendable {
         }
     }
 
-    func delete(_ call: Call) throws -> Answer { try write(.delete, call) }
+    func delete(_ call: Call) throws -> HandlerResult { try write(.delete, call) }
 
     /// RFC 5789 and RFC 7396.
-    func patch(_ call: Call) throws -> Answer {
+    func patch(_ call: Call) throws -> HandlerResult {
         let (type, wanted) = (
             call.request.headers[.contentType] ?? "", "application/merge-patch+json"
         )
@@ -49,7 +49,7 @@ final class WriteResource: Sendable {
         return try write(.patch(call.request.body), call)
     }
 
-    func increment(_ call: Call) throws -> Answer {
+    func increment(_ call: Call) throws -> HandlerResult {
         var json = try StrictJSON(call.request.body)
         var members = try json.beginObject()
         var (amount, floor): (Int64?, Int64?)
@@ -68,7 +68,7 @@ final class WriteResource: Sendable {
         return try write(.increment(amount, hasFloor: floor != nil), call)
     }
 
-    func batch(_ call: Call) throws -> Answer {
+    func batch(_ call: Call) throws -> HandlerResult {
         let (prepared, isNumbered, warning) = try prepareBatch(call)
         // A bulk loader does not want a result for each write.
         let isMinimal = call.prefersMinimal && !isNumbered
@@ -85,7 +85,7 @@ final class WriteResource: Sendable {
         }
     }
 
-    func dryRun(_ call: Call) throws -> Answer {
+    func dryRun(_ call: Call) throws -> HandlerResult {
         let (prepared, _, warning) = try prepareBatch(call)
         return .later { [writer] in
             try await writer.dryRun(prepared)
@@ -111,7 +111,7 @@ final class WriteResource: Sendable {
         return (prepared, batch.writes.contains { $0.series != nil }, warning)
     }
 
-    private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> Answer {
+    private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> HandlerResult {
         let prepared = try writer.prepare(
             try parse(operation, call), try MeshWriteOptions(call), as: call.access)
         return submit(prepared, respond: try responder(to: call))
@@ -144,7 +144,7 @@ final class WriteResource: Sendable {
     /// Goes from the event loop to the store's writer and back, with no task in between.
     private func submit(
         _ write: PreparedWrite, respond: @escaping @Sendable (MeshWriteResult) -> Response
-    ) -> Answer {
+    ) -> HandlerResult {
         .callback { [self] reply in
             writer.submit(write) { result in
                 reply {

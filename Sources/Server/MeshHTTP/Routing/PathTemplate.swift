@@ -92,7 +92,9 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
                 let end: Int = path.count - suffix.count
                 guard end > index, zip(suffix, path[end...]).allSatisfy({ $0.matches($1) })
                 else { return nil }
-                for place in values.indices { values[place] = try Self.decode(values[place]) }
+                for position in values.indices {
+                    values[position] = try Self.decode(values[position])
+                }
                 values.append(
                     end == index + 1 ? path[index] : path[index..<end].joined(separator: "/"))
                 return values

@@ -32,7 +32,7 @@ extension BodyLimit {
     /// The default, for signed documents and operators' requests. Clients rely on this size.
     static let document = Self(bytes: 573_448)
     /// A root document with its retained-signature list.
-    static let root = Self(bytes: RootDocument.carriedBytesMax)
+    static let root = Self(bytes: RootDocument.bundleBytesMax)
     /// The value of a record.
     static let record = Self(bytes: Record.bodyBytesMax)
     /// JSON escapes and Base64 make a batch longer than its records.

@@ -51,11 +51,12 @@ final class Route: Sendable {
     }
 
     struct Handler: Sendable {
-        let run: @Sendable (Resources, Call) throws -> Answer
+        let run: @Sendable (Resources, Call) throws -> HandlerResult
 
         /// Starts on an event loop, where services respond from memory alone. If they cannot, it
         /// runs again on a reader thread, so it must have no side effect before its first read.
-        static func inline(_ run: @escaping @Sendable (Resources, Call) throws -> Answer) -> Handler
+        static func inline(_ run: @escaping @Sendable (Resources, Call) throws -> HandlerResult)
+            -> Handler
         {
             Handler(run: run)
         }

@@ -8,7 +8,7 @@ internal import NIOHTTP1
 enum RouteTable {
     struct Match: Sendable {
         let route: Route
-        let names: [String]
+        let pathValues: [String]
     }
 
     /// No request matches two routes; a test checks that.
@@ -31,7 +31,7 @@ enum RouteTable {
         for route in candidates where route.method == method {
             guard let names = try route.path.values(in: path) else { continue }
             try route.check(request)
-            return Match(route: route, names: names)
+            return Match(route: route, pathValues: names)
         }
         var allowed: [HTTPMethod] = []
         for route in candidates where try route.path.values(in: path) != nil {
@@ -51,7 +51,7 @@ enum RouteTable {
         all.filter { $0.traits.contains(.monitoring) }.map(\.path.description))
 
     /// Whether a request needs no token, wherever it comes from.
-    static func isForAnybody(_ request: Request) -> Bool {
+    static func isPublic(_ request: Request) -> Bool {
         let method: HTTPMethod = request.method == .HEAD ? .GET : request.method
         return publicRoutes[request.path]?.contains { $0.method == method } ?? false
     }

@@ -28,7 +28,7 @@ final class CompositeIndexes: Sendable {
     func build(_ key: IndexKey, in database: DatabasePool) throws {
         var exists = false
         defer { policy.withLock { $0.finish(key.name, exists: exists) } }
-        exists = try database.change { db in
+        exists = try database.write { db in
             let existing: [String] = try IndexKey.names(on: key.table, in: db)
             if existing.contains(key.name) { return true }
             guard case .build(let replaced) = policy.withLock({ $0.decide(existing: existing) }),

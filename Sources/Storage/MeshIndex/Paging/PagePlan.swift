@@ -113,24 +113,24 @@ struct PagePlan {
         equalities.contains("site") && !scan.prefix.contains("site")
     }
 
-    func canMatch(_ stretch: SortOrder.Stretch) -> Bool {
-        !stretch.isNull || !filters.contains { $0.role == .bound }
+    func canMatch(_ segment: SortOrder.Segment) -> Bool {
+        !segment.isNull || !filters.contains { $0.role == .bound }
     }
 
     /// Returns `FROM … WHERE …` for one segment of a scan.
-    func matches(in stretch: inout SortOrder.Stretch, of scan: Scan) -> String {
+    func matches(in segment: inout SortOrder.Segment, of scan: Scan) -> String {
         var sql: ConditionSQL = self.sql
         sql.probesLists = true
         // Of two bounds on one side, SQLite seeks to the first.
-        var (tests, seeks): ([String], [String]) = ([], ["(\(stretch.condition))"])
+        var (tests, seeks): ([String], [String]) = ([], ["(\(segment.condition))"])
         for (condition, role) in filters {
             let isSeek: Bool =
                 switch role {
                 case .equality(let column): scan.prefix.contains(column)
-                case .bound: stretch.constantCount == 0
+                case .bound: segment.constantCount == 0
                 case .other: false
                 }
-            let term: String = sql.sql(condition, bind: &stretch.bind)
+            let term: String = sql.sql(condition, bind: &segment.bind)
             // `IS TRUE` hides a term from the planner. A plain 0 would make the parser drop all
             // other terms, including the one that admits a composite index.
             if isSeek, term != "0" { seeks.append(term) } else { tests.append("\(term) IS TRUE") }

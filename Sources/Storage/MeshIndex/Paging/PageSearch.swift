@@ -35,7 +35,7 @@ struct PageSearch {
 
     init(_ sql: QuerySQL, db: Database, meter: StepMeter) throws {
         if let cursor = sql.query.page.cursor, sql.isRanked || !cursor.fits(sql.query.orders) {
-            throw QueryRefusal("the page token belongs to a query with another sort order")
+            throw QueryError("the page token belongs to a query with another sort order")
         }
         (self.sql, self.db, self.meter) = (sql, db, meter)
         order = try SortOrder(of: sql.query, sql.own.tables)
@@ -60,13 +60,13 @@ struct PageSearch {
     ///
     /// - Parameter matches: `FROM … WHERE …`.
     func rows(from matches: String, _ bind: Bindings = Bindings()) throws -> [IndexRow] {
-        try read(order.stretches(from: query.page, bind)) { "\(matches) AND (\($0.condition))" }
+        try read(order.segments(from: query.page, bind)) { "\(matches) AND (\($0.condition))" }
     }
 
     private func search(_ plan: PagePlan, _ scan: PagePlan.Scan) throws -> [IndexRow] {
         func scanInOrder() throws -> [IndexRow] {
-            let stretches = order.stretches(from: query.page, Bindings()).filter(plan.canMatch)
-            return try read(stretches) { plan.matches(in: &$0, of: scan) }
+            let segments = order.segments(from: query.page, Bindings()).filter(plan.canMatch)
+            return try read(segments) { plan.matches(in: &$0, of: scan) }
         }
         let budget: Int = Self.scanStepsPerMatch * (Self.scanCredit + query.page.offset)
         if plan.hasSeekableFilter(besides: scan) {
@@ -87,29 +87,29 @@ struct PageSearch {
     private func sortMatches() throws -> [IndexRow] {
         var bind = Bindings()
         let matches: String = sql.matches(bind: &bind)
-        let all = SortOrder.union(of: order.stretches(from: query.page, bind))
+        let all = SortOrder.union(of: order.segments(from: query.page, bind))
         return try read([all], termPrefix: "+") { "\(matches) AND (\($0.condition)) IS TRUE" }
     }
 
     private func read(
-        _ stretches: [SortOrder.Stretch], termPrefix: String = "",
-        matches: (inout SortOrder.Stretch) -> String
+        _ segments: [SortOrder.Segment], termPrefix: String = "",
+        matches: (inout SortOrder.Segment) -> String
     ) throws -> [IndexRow] {
         let columns: String = order.terms.map { "d.\($0.column)" }.joined(separator: ", ")
         var rows: [IndexRow] = []
-        for var stretch in stretches where rows.count <= query.limit {
-            let source: String = matches(&stretch)
+        for var segment in segments where rows.count <= query.limit {
+            let source: String = matches(&segment)
             // With a constant term here, SQLite would read all rows of each value of an `IN`.
-            let varying = Array(order.terms.dropFirst(stretch.constantCount)).withoutRepeats
+            let varying = Array(order.terms.dropFirst(segment.constantCount)).withoutRepeats
             let terms =
                 (sql.isRanked ? ["x.rank"] : []) + varying.map { "\(termPrefix)d.\($0.sql)" }
-            let limit = stretch.bind.add(.integer(Int64(query.limit + 1 - rows.count)))
-            let offset = stretch.bind.add(.integer(Int64(query.page.offset)))
+            let limit = segment.bind.add(.integer(Int64(query.limit + 1 - rows.count)))
+            let offset = segment.bind.add(.integer(Int64(query.page.offset)))
             let statement = """
                 SELECT d.id, \(columns) \(source)
                 ORDER BY \(terms.joined(separator: ", ")) LIMIT \(limit) OFFSET \(offset)
                 """
-            try db.each(statement, list: stretch.bind.values) { row in
+            try db.each(statement, list: segment.bind.values) { row in
                 rows.append(row.indexRow)
                 meter.extendBudget(by: Self.scanStepsPerMatch)
                 return true

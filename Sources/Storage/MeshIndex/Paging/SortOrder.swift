@@ -13,7 +13,7 @@ struct SortOrder {
     }
 
     /// Consecutive rows in this order.
-    struct Stretch {
+    struct Segment {
         var condition = "1"
         var bind: Bindings
         /// How many of the leading sort fields have one value throughout.
@@ -42,17 +42,17 @@ struct SortOrder {
     /// Splits the rows after a page's cursor into segments that each take a single index seek.
     ///
     /// Null sorts first, and so comes last in descending order.
-    func stretches(from page: PageToken, _ bind: Bindings) -> [Stretch] {
-        guard let cursor = page.cursor else { return [Stretch(bind: bind)] }
-        var (all, tie) = ([Stretch](), Stretch(condition: "", bind: bind))
+    func segments(from page: PageToken, _ bind: Bindings) -> [Segment] {
+        guard let cursor = page.cursor else { return [Segment(bind: bind)] }
+        var (all, tie) = ([Segment](), Segment(condition: "", bind: bind))
         func add(_ test: String, isNullTest: Bool = false) {
-            var stretch: Stretch = tie
-            stretch.condition += test
+            var segment: Segment = tie
+            segment.condition += test
             if isNullTest {
-                stretch.isNull = tie.isNull || tie.constantCount == 0
-                stretch.constantCount += 1
+                segment.isNull = tie.isNull || tie.constantCount == 0
+                segment.constantCount += 1
             }
-            all.append(stretch)
+            all.append(segment)
         }
         for (field, value) in zip(fields, cursor.values) {
             let column = "d.\(field.column)"
@@ -62,23 +62,23 @@ struct SortOrder {
                 tie.isNull = tie.isNull || tie.constantCount == 0
             } else {
                 if field.descends { add("\(column) IS NULL", isNullTest: true) }
-                let place: String = tie.bind.add(value)
-                add("\(column) \(field.descends ? "<" : ">") \(place)")
-                tie.condition += "\(column) = \(place) AND "
+                let placeholder: String = tie.bind.add(value)
+                add("\(column) \(field.descends ? "<" : ">") \(placeholder)")
+                tie.condition += "\(column) = \(placeholder) AND "
             }
             tie.constantCount += 1
         }
-        let places = cursor.values.suffix(3).map { tie.bind.add($0) }.joined(separator: ", ")
-        add("(d.key, d.site, d.entry) > (\(places))")
+        let placeholders = cursor.values.suffix(3).map { tie.bind.add($0) }.joined(separator: ", ")
+        add("(d.key, d.site, d.entry) > (\(placeholders))")
         // An offset counts across all segments.
         return page.offset > 0 ? [Self.union(of: all.reversed())] : all.reversed()
     }
 
     /// Joins segments with `OR`. The bindings of the first must include those of the others.
-    static func union(of stretches: [Stretch]) -> Stretch {
-        Stretch(
-            condition: stretches.map { "(\($0.condition))" }.joined(separator: " OR "),
-            bind: stretches.first?.bind ?? Bindings())
+    static func union(of segments: [Segment]) -> Segment {
+        Segment(
+            condition: segments.map { "(\($0.condition))" }.joined(separator: " OR "),
+            bind: segments.first?.bind ?? Bindings())
     }
 }
 

@@ -13,7 +13,7 @@ final class StepMeter {
 
     private(set) var steps = 0
     private var limit: Int?
-    private var isLate = false
+    private var hasTimedOut = false
     private let deadline: UInt64 =
         DispatchTime.now().uptimeNanoseconds + StepMeter.timeLimitNanoseconds
 
@@ -39,7 +39,7 @@ final class StepMeter {
         limit = steps + budget
         defer { limit = nil }
         do { return try body() } catch let error as SQLError
-            where error.primaryCode == SQLITE_INTERRUPT && isOverBudget && !isLate
+            where error.primaryCode == SQLITE_INTERRUPT && isOverBudget && !hasTimedOut
         {
             return nil
         }
@@ -54,8 +54,8 @@ final class StepMeter {
     private func tick() -> Bool {
         steps += Self.resolution
         if steps.isMultiple(of: Self.stepsPerClockRead) {
-            isLate = DispatchTime.now().uptimeNanoseconds > deadline
+            hasTimedOut = DispatchTime.now().uptimeNanoseconds > deadline
         }
-        return !isLate && !isOverBudget
+        return !hasTimedOut && !isOverBudget
     }
 }

@@ -39,7 +39,7 @@ final class PausedScans: Sendable {
                 throw ScanExpired()
             }
             guard all[index].query == query else {
-                throw QueryRefusal("the scan token belongs to another query")
+                throw QueryError("the scan token belongs to another query")
             }
             return all.remove(at: index).scan
         }

@@ -9,8 +9,8 @@ internal import MeshStore
 /// Evaluates a query without an index by reading its records, one scope after another. It runs in
 /// slices of bounded work, between which it can be paused.
 struct RecordScan: Sendable {
-    private static let turnTime: Duration = .milliseconds(250)
-    private static let turnKeys: Int = 10_000
+    private static let sliceTime: Duration = .milliseconds(250)
+    private static let sliceKeys: Int = 10_000
     /// The limits on the records that are passed to `shortlist` at once.
     private static let batchKeys: Int = 1024
     private static let batchBytes: Int = 256 << 10
@@ -54,9 +54,9 @@ struct RecordScan: Sendable {
 
     var isFinished: Bool { scopes.isEmpty }
 
-    mutating func takeTurn(in store: StoreReader) throws {
-        let deadline: ContinuousClock.Instant = .now + Self.turnTime
-        var keysLeft: Int = Self.turnKeys
+    mutating func runSlice(in store: StoreReader) throws {
+        let deadline: ContinuousClock.Instant = .now + Self.sliceTime
+        var keysLeft: Int = Self.sliceKeys
         repeat {
             let keys: Int = min(nextBatchKeys, keysLeft)
             try readBatch(of: keys, in: store)

@@ -31,7 +31,7 @@ struct Shortlist: Sendable {
     init(for query: Query, declared: IndexDefinition?, audience: String) throws {
         let paths: Set<FieldPath> = Set(query.uses.map(\.path).filter { !$0.isBuiltIn })
         guard paths.count <= IndexDefinition.fieldsMax else {
-            throw QueryRefusal("a scan can use at most \(IndexDefinition.fieldsMax) fields")
+            throw QueryError("a scan can use at most \(IndexDefinition.fieldsMax) fields")
         }
         let fields: [IndexDefinition.Field] = paths.map { path in
             .init(path, declared?.kind(of: path) ?? (path == .written ? .number : .any))
@@ -42,13 +42,13 @@ struct Shortlist: Sendable {
         // An indexed field of that name keeps its meaning.
         writtenField =
             declared?.kind(of: .written) == nil
-            ? tables.extraction.fields.firstIndex { $0.path == .written } : nil
+            ? tables.extractor.fields.firstIndex { $0.path == .written } : nil
         search = try SubstringSearch(query.text ?? "")
         var rest: Query = query
         (rest.text, rest.wantsTotal) = (nil, false)
         self.query = rest
         database = try Self.open()
-        try database.change(tables.create)
+        try database.write(tables.create)
     }
 
     private static func open() throws -> DatabasePool {
@@ -66,7 +66,7 @@ struct Shortlist: Sendable {
 
     /// Counts the matches among further records, and keeps only the rows that the page may need.
     mutating func add(_ records: [(scope: Scope, state: KeyState)]) throws {
-        let (count, key): (Int, [UInt8]?) = try database.change { db in
+        let (count, key): (Int, [UInt8]?) = try database.write { db in
             let lastID = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
             try insert(records, into: db)
             return try StepMeter.measure(db) { meter in
@@ -77,10 +77,10 @@ struct Shortlist: Sendable {
     }
 
     /// The page, with the records as they are now.
-    func page(from store: StoreReader) throws -> QueryAnswer {
-        try database.look { db in
+    func page(from store: StoreReader) throws -> ResultPage {
+        try database.read { db in
             try StepMeter.measure(db) { meter in
-                try QueryRun(query, tables, joined: nil, db: db, store: store).answer(meter)
+                try QueryRun(query, tables, joined: nil, db: db, store: store).execute(meter)
             }
         }
     }
@@ -90,7 +90,7 @@ struct Shortlist: Sendable {
         for (scope, state) in records {
             for (entry, version) in state.listed.enumerated()
             where try search.matches(key: state.key, body: version.record.body) {
-                var extract: Extract = tables.extraction.extract(version.record.body)
+                var extract: ExtractedFields = tables.extractor.extract(version.record.body)
                 if let writtenField {
                     let time = Int64(clamping: version.record.stamp.milliseconds)
                     extract.fields[writtenField] = Cell(.integer(time), .plain)
@@ -120,7 +120,7 @@ struct Shortlist: Sendable {
         try db.run("DELETE FROM kept")
         for row in rows { try db.run("INSERT INTO kept VALUES(?)", row[0]) }
         try db.run("DELETE FROM \(tables.rows) WHERE id NOT IN kept")
-        for table in [tables.members] + tables.extraction.lists.indices.map(tables.elements) {
+        for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
             try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
         }
         guard rows.count > wanted.limit, case .text(let key)? = rows.last?.suffix(3).first else {

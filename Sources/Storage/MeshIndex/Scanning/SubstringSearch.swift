@@ -16,7 +16,7 @@ struct SubstringSearch: Sendable {
         let texts: [[UInt8]] = try (["\(key)"] + Self.texts(of: body)).map {
             Array(try TextFolding.fold($0).utf8)
         }
-        return words.allSatisfy { word in texts.contains { $0.hasRun(word[...]) } }
+        return words.allSatisfy { word in texts.contains { $0.containsBytes(word[...]) } }
     }
 
     /// A value that is not JSON is one text, unless it is binary.

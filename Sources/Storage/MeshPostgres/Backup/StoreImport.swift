@@ -16,7 +16,7 @@ enum StoreImport {
             """
             DELETE FROM holdfast.mark
             WHERE store = \(store) AND name IN
-            (\(Array(HistoryGaps.mark.utf8)), \(Array(SeriesAllocator.headerMark.utf8)))
+            (\(Array(HistoryGaps.metadataKey.utf8)), \(Array(SeriesAllocator.headerKey.utf8)))
             """)
     }
 

@@ -34,7 +34,7 @@ final class ConnectionPool: Sendable {
         return try HostSearch(settings).connect()
     }
 
-    func giveBack(_ connection: Connection) { idle.withLock { $0?.append(connection) } }
+    func release(_ connection: Connection) { idle.withLock { $0?.append(connection) } }
 
     /// Closes the idle connections. After one connection has broken, they probably have too.
     func discardIdle() { idle.withLock { $0?.removeAll() } }

@@ -59,7 +59,9 @@ struct PostgresFailure: Error {
     }
 
     /// Whether the connection must be dropped, and a COMMIT that was sent has an unknown outcome.
-    var isOfConnection: Bool { kind == .disconnected || kind == .timedOut || kind == .unconfirmed }
+    var isConnectionError: Bool {
+        kind == .disconnected || kind == .timedOut || kind == .unconfirmed
+    }
 
     var storeError: StoreError {
         switch kind {

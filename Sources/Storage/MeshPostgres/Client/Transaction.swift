@@ -78,8 +78,8 @@ final class Transaction {
     /// yet, it would expect no rows and consider all indexes that start with `store` equally good.
     var store: SQL { "(SELECT \(pool.settings.store))" }
 
-    func commitMark() -> Deferred<CommitMark> {
-        queue(CommitMark.query(store: pool.settings.store)).map { CommitMark($0) }
+    func commitCounter() -> Deferred<CommitCounter> {
+        queue(CommitCounter.query(store: pool.settings.store)).map { CommitCounter($0) }
     }
 
     @discardableResult
@@ -169,7 +169,7 @@ final class Transaction {
     private func end() {
         guard let connection = connection.take() else { return }
         if let failure = failure as? PostgresFailure,
-            failure.isOfConnection || failure.kind == .readOnly
+            failure.isConnectionError || failure.kind == .readOnly
         {
             // A read-only server may be a former primary; a new connection finds the current one.
             return pool.discardIdle()
@@ -177,6 +177,6 @@ final class Transaction {
         if !hasSentCommit || failure != nil {
             do { try connection.post(mode == .read ? "COMMIT" : "ROLLBACK") } catch { return }
         }
-        pool.giveBack(connection)
+        pool.release(connection)
     }
 }

@@ -21,7 +21,7 @@ final class Lease: Sendable {
     private let writer: ConnectionPool
     private let readers: ConnectionPool
     /// Serializes the writing transactions together with their bookkeeping.
-    private let turn = Mutex(())
+    private let writeLock = Mutex(())
     private let state: Mutex<LeaseState>
     private let timer = DispatchQueue(label: "mesh.store.lease")
 
@@ -41,7 +41,7 @@ final class Lease: Sendable {
 
     /// Takes the lease in one transaction with `body`, which must lock the row and may refuse.
     func acquire<T: Sendable>(_ body: (Transaction) throws -> T) throws -> T {
-        try turn.withLock { _ in
+        try writeLock.withLock { _ in
             let token = Sodium.random(16)
             let (result, rows) = try Transaction.run(.write, on: writer) { transaction in
                 let result = try body(transaction)
@@ -51,16 +51,16 @@ final class Lease: Sendable {
                     lease_seconds = \(settings.leaseSeconds), commits = commits + 1
                     WHERE store = \(transaction.store) RETURNING commits, arrival, ctid::text
                     """)
-                CommitMark.restart(in: transaction)
+                CommitCounter.restart(in: transaction)
                 try transaction.commit()
                 return (result, try rows.get())
             }
-            let mark = CommitMark(rows)
+            let counter = CommitCounter(rows)
             let row = LeaseRow(
                 store: settings.store, token: token, address: rows.first?.text(2) ?? "(0,0)",
-                feedLimit: mark.feedEnd)
+                feedLimit: counter.feedEnd)
             let isFirst = state.withLock { state in
-                defer { state = LeaseState(row: row, mark: mark) }
+                defer { state = LeaseState(row: row, counter: counter) }
                 return state.row.token.isEmpty
             }
             if isFirst { scheduleRenewal() }
@@ -70,25 +70,25 @@ final class Lease: Sendable {
 
     /// Runs `body` on one snapshot, which has everything that this process has committed.
     func read<T>(_ body: (Transaction) throws -> T) throws -> T {
-        let known = state.withLock { $0 }
-        if let loss = known.loss { throw StoreError.unavailable(loss) }
-        if let outage = known.outage, outage.isOfConnection { throw outage.storeError }
-        if case .expired(let reason) = availability, known.outage == nil {
-            throw note(PostgresFailure(.timedOut, reason), isOutage: false)
+        let current = state.withLock { $0 }
+        if let loss = current.loss { throw StoreError.unavailable(loss) }
+        if let outage = current.outage, outage.isConnectionError { throw outage.storeError }
+        if case .expired(let reason) = availability, current.outage == nil {
+            throw recordFailure(PostgresFailure(.timedOut, reason), isOutage: false)
         }
-        let entry = fence(known, isLocking: false, accepted: known.mark.commits...Int.max)
+        let entry = fence(current, isLocking: false, accepted: current.counter.commits...Int.max)
         do {
             return try Transaction.run(.read, on: readers, entry: entry, body: body)
         } catch let failure as PostgresFailure {
-            throw note(failure, isOutage: false)
+            throw recordFailure(failure, isOutage: false)
         }
     }
 
     /// Opens a snapshot like that of `read`, which lasts until it is released.
     func snapshot() throws -> Transaction {
         if let error = availability.error { throw error }
-        let known: LeaseState = state.withLock { $0 }
-        let entry = fence(known, isLocking: false, accepted: known.mark.commits...Int.max)
+        let current: LeaseState = state.withLock { $0 }
+        let entry = fence(current, isLocking: false, accepted: current.counter.commits...Int.max)
         return try Transaction.snapshot(settings, entry: entry)
     }
 
@@ -102,7 +102,7 @@ final class Lease: Sendable {
         feedEnd: KeyPath<T, UInt64>? = nil, _ body: (Transaction) throws -> T
     ) throws -> T {
         if let error = availability.error { throw error }
-        return try turn.withLock { _ in
+        return try writeLock.withLock { _ in
             var attempt = 0
             while true {
                 attempt += 1
@@ -110,10 +110,10 @@ final class Lease: Sendable {
                     as PostgresFailure
                 {
                     let canRetry = [.conflict, .duplicate, .disconnected].contains(failure.kind)
-                    let isOutage = failure.isOfConnection || failure.kind == .readOnly
+                    let isOutage = failure.isConnectionError || failure.kind == .readOnly
                     guard canRetry, attempt < Self.attemptsMax,
                         !isOutage || (attempt < 3 && availability == .available)
-                    else { throw note(failure, isOutage: isOutage) }
+                    else { throw recordFailure(failure, isOutage: isOutage) }
                     if failure.kind == .conflict { usleep(.random(in: 0...1000 << attempt)) }
                 }
             }
@@ -123,41 +123,41 @@ final class Lease: Sendable {
     private func writeOnce<T>(
         feedEnd: KeyPath<T, UInt64>?, _ body: (Transaction) throws -> T
     ) throws -> T {
-        let known: LeaseState = state.withLock { $0 }
-        let before: Int = known.mark.commits
+        let current: LeaseState = state.withLock { $0 }
+        let before: Int = current.counter.commits
         var sent: T?
         do {
-            let entry = fence(known, isLocking: true, accepted: before...before)
+            let entry = fence(current, isLocking: true, accepted: before...before)
             return try Transaction.run(.write, on: writer, entry: entry) { transaction in
                 let result: T = try body(transaction)
                 // Bounded: it counts this store's transactions.
-                let mark = CommitMark(
+                let counter = CommitCounter(
                     commits: before + 1,
-                    feedEnd: feedEnd.map { result[keyPath: $0] } ?? known.mark.feedEnd)
-                mark.replace(known.mark, in: transaction)
+                    feedEnd: feedEnd.map { result[keyPath: $0] } ?? current.counter.feedEnd)
+                counter.replace(current.counter, in: transaction)
                 // Back-to-back writes can starve the renewal timer, so a write renews too.
                 let renews: Bool =
-                    mark.feedEnd > known.row.feedLimit
-                    || known.isRenewalDue(lease: settings.lease, now: .now)
+                    counter.feedEnd > current.row.feedLimit
+                    || current.isRenewalDue(lease: settings.lease, now: .now)
                 defer { if transaction.hasSentCommit { sent = result } }
-                try commit(transaction, at: mark, renewing: renews ? known.row : nil)
+                try commit(transaction, at: counter, renewing: renews ? current.row : nil)
                 return result
             }
-        } catch let failure as PostgresFailure where failure.isOfConnection {
+        } catch let failure as PostgresFailure where failure.isConnectionError {
             guard let sent, try hasCommitted(after: before) else { throw failure }
             return sent
         }
     }
 
     private func commit(
-        _ transaction: Transaction, at mark: CommitMark, renewing row: LeaseRow?
+        _ transaction: Transaction, at counter: CommitCounter, renewing row: LeaseRow?
     ) throws {
         let sentAt = ContinuousClock.now
-        let pending: Deferred<LeaseRow>? = row?.renew(at: mark, in: transaction)
+        let pending: Deferred<LeaseRow>? = row?.renew(at: counter, in: transaction)
         try transaction.commit()
         let renewed: LeaseRow? = try pending?.get()
         state.withLock { state in
-            state.mark = mark
+            state.counter = counter
             if let renewed { (state.row, state.renewed, state.outage) = (renewed, sentAt, nil) }
         }
     }
@@ -172,7 +172,7 @@ final class Lease: Sendable {
             do {
                 return try renew(accepted: before...before + 1) > before
             } catch let failure as PostgresFailure {
-                let error = note(failure, isOutage: true)
+                let error = recordFailure(failure, isOutage: true)
                 guard ContinuousClock.now < deadline, failure.kind != .missing else { throw error }
                 usleep(UInt32(Self.tickMilliseconds) * 1000)
             }
@@ -181,30 +181,31 @@ final class Lease: Sendable {
 
     /// Returns the number of committed transactions.
     private func renew(accepted: ClosedRange<Int>) throws -> Int {
-        let known: LeaseState = state.withLock { $0 }
-        let entry = fence(known, isLocking: true, accepted: accepted)
+        let current: LeaseState = state.withLock { $0 }
+        let entry = fence(current, isLocking: true, accepted: accepted)
         return try Transaction.run(.write, on: writer, entry: entry) { transaction in
-            let rows: Deferred<[Row]> = transaction.queue(CommitMark.query(store: settings.store))
+            let rows: Deferred<[Row]> = transaction.queue(
+                CommitCounter.query(store: settings.store))
             // A restore may have begun during the outage.
-            if known.outage != nil { try Schema.requireComplete(in: transaction) }
-            let mark = CommitMark(try rows.get())
-            try commit(transaction, at: mark, renewing: known.row)
-            return mark.commits
+            if current.outage != nil { try Schema.requireComplete(in: transaction) }
+            let counter = CommitCounter(try rows.get())
+            try commit(transaction, at: counter, renewing: current.row)
+            return counter.commits
         }
     }
 
     /// Verifies that this process holds the lease, and that the commit count is in `accepted`. A
     /// second statement reads the count, so that it sees a transaction that the first waited for.
     private func fence(
-        _ known: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
+        _ current: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
     ) -> Transaction.Guard {
         Transaction.Guard(statements: [
-            known.row.holds(isLocking: isLocking), CommitMark.query(store: settings.store),
+            current.row.holds(isLocking: isLocking), CommitCounter.query(store: settings.store),
         ]) { results in
             guard let held: Row = results[0].first, !held.isNull(0) else {
-                throw PostgresFailure.missing("the database has no store \(known.row.store)")
+                throw PostgresFailure.missing("the database has no store \(current.row.store)")
             }
-            let found: Int? = held.bool(0) ? CommitMark(results[1]).commits : nil
+            let found: Int? = held.bool(0) ? CommitCounter(results[1]).commits : nil
             let loss: String? = self.state.withLock { state in
                 state.loss = state.loss ?? LeaseState.loss(found: found, accepted: accepted)
                 return state.loss
@@ -213,7 +214,7 @@ final class Lease: Sendable {
         }
     }
 
-    private func note(_ failure: PostgresFailure, isOutage: Bool) -> StoreError {
+    private func recordFailure(_ failure: PostgresFailure, isOutage: Bool) -> StoreError {
         state.withLock { state in
             if failure.kind != .diskFull { state.failureCount += 1 }
             if isOutage { state.outage = failure }
@@ -232,14 +233,18 @@ final class Lease: Sendable {
 
     /// Returns whether the lease is still to be renewed later.
     private func renewIfDue() -> Bool {
-        turn.withLock { _ in
-            let known = state.withLock { $0 }
-            if known.isClosed || known.loss != nil { return false }
-            guard known.outage != nil || known.isRenewalDue(lease: settings.lease, now: .now) else {
+        writeLock.withLock { _ in
+            let current = state.withLock { $0 }
+            if current.isClosed || current.loss != nil { return false }
+            guard current.outage != nil || current.isRenewalDue(lease: settings.lease, now: .now)
+            else {
                 return true
             }
-            do { _ = try renew(accepted: known.mark.commits...known.mark.commits) } catch {
-                if let failure = error as? PostgresFailure { _ = note(failure, isOutage: true) }
+            do { _ = try renew(accepted: current.counter.commits...current.counter.commits) } catch
+            {
+                if let failure = error as? PostgresFailure {
+                    _ = recordFailure(failure, isOutage: true)
+                }
             }
             return true
         }
@@ -247,13 +252,13 @@ final class Lease: Sendable {
 
     /// Gives up the lease, so that the next process need not wait for it to expire.
     func release() {
-        turn.withLock { _ in
-            let known = state.withLock { state in
+        writeLock.withLock { _ in
+            let current = state.withLock { state in
                 defer { state.isClosed = true }
                 return state
             }
             defer { for pool in [writer, readers] { pool.close() } }
-            if known.isClosed || known.row.token.isEmpty || known.outage?.kind == .timedOut {
+            if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
                 return
             }
             // If this fails, or an overlay remains that 0.2.0 cannot read, the lease expires.
@@ -261,7 +266,7 @@ final class Lease: Sendable {
                 transaction.queue(
                     """
                     UPDATE holdfast.store SET holder = NULL, beats = beats + 1
-                    WHERE store = \(transaction.store) AND holder = \(known.row.token)
+                    WHERE store = \(transaction.store) AND holder = \(current.row.token)
                     AND lease_seconds < \(Overlay.leaseFlag)
                     """)
                 try transaction.commit()

@@ -26,12 +26,12 @@ struct LeaseRow: Sendable {
     }
 
     /// Shows standbys that the holder is alive. The transaction must have locked the row.
-    func renew(at mark: CommitMark, in transaction: Transaction) -> Deferred<LeaseRow> {
+    func renew(at counter: CommitCounter, in transaction: Transaction) -> Deferred<LeaseRow> {
         // Bounded: stored positions are below 2^63.
-        let limit: UInt64 = mark.feedEnd + Self.feedReserve
+        let limit: UInt64 = counter.feedEnd + Self.feedReserve
         return transaction.queue(
             """
-            UPDATE holdfast.store SET beats = beats + 1, commits = \(mark.commits),
+            UPDATE holdfast.store SET beats = beats + 1, commits = \(counter.commits),
             arrival = \(limit) WHERE ctid = \(located(isLocking: false)) RETURNING ctid::text
             """
         ).map { rows in

@@ -7,7 +7,7 @@ struct LeaseState {
     /// Its token is empty until the lease has been taken.
     var row: LeaseRow
     /// As of the last transaction that is known to have committed.
-    var mark: CommitMark = CommitMark()
+    var counter: CommitCounter = CommitCounter()
     /// When the last successful renewal was sent.
     var renewed = ContinuousClock.now
     /// Why the last attempt to write failed, until a renewal succeeds.

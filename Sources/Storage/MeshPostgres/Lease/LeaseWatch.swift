@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The lease row as another process sees it. Every renewal changes it.
-struct LeaseSighting: Equatable, Sendable {
+struct ObservedLease: Equatable, Sendable {
     static let columns: SQL = "holder, beats, lease_seconds, term"
     /// A store that nobody has opened yet.
-    static let unused = LeaseSighting(Row(cells: [nil, nil, nil, nil]))
+    static let unused = ObservedLease(Row(cells: [nil, nil, nil, nil]))
 
     let holder: [UInt8]?
-    let beats: Int
+    let renewals: Int
     let duration: Duration
     /// How often the lease has been taken.
     let term: Int
 
     init(_ row: Row) {
         holder = row.cells[0]
-        beats = row.int(1)
+        renewals = row.int(1)
         duration = .seconds(Int32(clamping: row.int(2) % Overlay.leaseFlag))
         term = row.int(3)
     }
@@ -26,17 +26,17 @@ struct LeaseWatch {
     /// Lets a holder that restarts for new settings or keys take its lease back first.
     private static let releaseGrace = Duration.seconds(2)
 
-    private var last: (sighting: LeaseSighting, since: ContinuousClock.Instant)?
+    private var last: (observed: ObservedLease, since: ContinuousClock.Instant)?
     private var hasSeenHolder = false
 
-    mutating func mayTake(_ sighting: LeaseSighting, at now: ContinuousClock.Instant) -> Bool {
-        let since = last.flatMap { $0.sighting == sighting ? $0.since : nil } ?? now
-        last = (sighting, since)
-        guard sighting.holder != nil else {
+    mutating func mayTake(_ observed: ObservedLease, at now: ContinuousClock.Instant) -> Bool {
+        let since = last.flatMap { $0.observed == observed ? $0.since : nil } ?? now
+        last = (observed, since)
+        guard observed.holder != nil else {
             return !hasSeenHolder || now - since >= Self.releaseGrace
         }
         hasSeenHolder = true
-        return now - since >= sighting.duration
+        return now - since >= observed.duration
     }
 
     /// Starts over after an outage, during which the holder could not renew either.

@@ -48,8 +48,8 @@ package struct Standby: Sendable {
         let lock = try directory.lock()
         defer { withExtendedLifetime(lock) {} }
         // libpq blocks, so this needs threads outside the cooperative pool.
-        let task = Task(executorPreference: Readers(count: 4)) {
-            try await withThrowingTaskGroup(of: Void.self, returning: LeaseSighting.self) { tasks in
+        let task = Task(executorPreference: ReaderPool(count: 4)) {
+            try await withThrowingTaskGroup(of: Void.self, returning: ObservedLease.self) { tasks in
                 defer { tasks.cancelAll() }
                 return try await watch(locator, reader) { obstacle in
                     if obstacle == .leaseHeld, tasks.isEmpty {
@@ -64,7 +64,7 @@ package struct Standby: Sendable {
 
     private func watch(
         _ locator: StoreLocator, _ reader: StandbyReader, waiting: (Obstacle) async -> Void
-    ) async throws -> LeaseSighting {
+    ) async throws -> ObservedLease {
         var (watch, heartbeat) = (LeaseWatch(), StandbyHeartbeat())
         var reported: Obstacle?
         var hasCheckedStatistics: Bool = false
@@ -72,18 +72,18 @@ package struct Standby: Sendable {
             var obstacle = Obstacle.leaseHeld
             do {
                 if reported != .leaseHeld { try locator.prepare() }
-                let sighting: LeaseSighting = try locator.sight()
+                let observed: ObservedLease = try locator.readLease()
                 if !hasCheckedStatistics, let problem = try PlannerStatistics.exclude(locator.pool)
                 {
                     warn(problem)
                 }
                 hasCheckedStatistics = true
-                if watch.mayTake(sighting, at: .now) {
-                    try evictHolder(of: sighting, locator.pool)
-                    return sighting
+                if watch.mayTake(observed, at: .now) {
+                    try evictHolder(of: observed, locator.pool)
+                    return observed
                 }
                 try heartbeat.sendIfDue(
-                    after: sighting, erased: reader.confirmedErasures, on: locator.pool)
+                    after: observed, erased: reader.confirmedErasures, on: locator.pool)
             } catch let failure as PostgresFailure {
                 if failure.kind == .permanent { throw failure.storeError }
                 watch.reset()
@@ -100,13 +100,13 @@ package struct Standby: Sendable {
     }
 
     /// Reads the lease row; nil if there is none. Throws if the store belongs to another node.
-    static func sight(
+    static func readLease(
         in transaction: Transaction, of node: NodeID, store: Int, isLocking: Bool = false
-    ) throws -> LeaseSighting? {
+    ) throws -> ObservedLease? {
         let lock: SQL = isLocking ? "FOR UPDATE" : ""
         let rows = try transaction.rows(
             """
-            SELECT \(LeaseSighting.columns), node FROM holdfast.store
+            SELECT \(ObservedLease.columns), node FROM holdfast.store
             WHERE store = \(store) \(lock)
             """)
         guard let row = rows.first else { return nil }
@@ -115,20 +115,20 @@ package struct Standby: Sendable {
                 "store \(store) of this database belongs to another server; set store.number to an unused number"
             )
         }
-        return LeaseSighting(row)
+        return ObservedLease(row)
     }
 
     /// Ends the session of an expired holder that still locks the lease row.
     ///
     /// PostgreSQL's idle timeout does not cover a client that froze in the middle of a pipeline.
-    private func evictHolder(of sighting: LeaseSighting, _ pool: ConnectionPool) throws {
+    private func evictHolder(of observed: ObservedLease, _ pool: ConnectionPool) throws {
         try Transaction.run(.upkeep, on: pool) { transaction in
             // Fails on a read-only database, which is then reported as the obstacle.
             transaction.queue("UPDATE holdfast.store SET beats = beats WHERE false")
             transaction.queue(
                 """
                 SELECT pg_terminate_backend(a.pid) FROM holdfast.store s, pg_stat_activity a
-                WHERE s.store = \(settings.store) AND s.beats = \(sighting.beats)
+                WHERE s.store = \(settings.store) AND s.beats = \(observed.renewals)
                 AND a.backend_xid = s.xmax AND a.wait_event_type = 'Client'
                 AND a.usename = current_user
                 """)

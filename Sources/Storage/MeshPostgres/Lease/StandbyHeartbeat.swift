@@ -14,20 +14,20 @@ struct StandbyHeartbeat {
     private static let now: SQL = "extract(epoch FROM now())::bigint"
 
     private let name: [UInt8] = Array("standby/".utf8) + Sodium.random(16)
-    private var lastSighting: LeaseSighting?
+    private var lastObserved: ObservedLease?
     private var lastSent: ContinuousClock.Instant?
     private var lastErased: ErasureMarks = [:]
 
     /// Sends only after a renewal, because a process that waits for the lease of its crashed
     /// predecessor is no standby.
     mutating func sendIfDue(
-        after sighting: LeaseSighting, erased: ErasureMarks, on pool: ConnectionPool
+        after observed: ObservedLease, erased: ErasureMarks, on pool: ConnectionPool
     ) throws {
-        let previous: LeaseSighting? = lastSighting
-        lastSighting = sighting
-        guard sighting.holder != nil, previous != nil, previous != sighting else { return }
-        if let lastSent, .now - lastSent < sighting.duration, erased == lastErased { return }
-        let lifetimeSeconds: Int64 = 3 * sighting.duration.components.seconds
+        let previous: ObservedLease? = lastObserved
+        lastObserved = observed
+        guard observed.holder != nil, previous != nil, previous != observed else { return }
+        if let lastSent, .now - lastSent < observed.duration, erased == lastErased { return }
+        let lifetimeSeconds: Int64 = 3 * observed.duration.components.seconds
         try Transaction.run(.upkeep, on: pool) { [name] transaction in
             transaction.queue(
                 """
@@ -47,7 +47,7 @@ struct StandbyHeartbeat {
     }
 
     static func haveAllErased(in transaction: Transaction) throws -> Bool {
-        let expected: [UInt8] = hash(of: try MarkTable.erasures(in: transaction))
+        let expected: [UInt8] = hash(of: try MetadataTable.erasures(in: transaction))
         return try transaction.rows(
             """
             SELECT 1 FROM holdfast.mark WHERE store = \(transaction.store) AND \(isHeartbeat)

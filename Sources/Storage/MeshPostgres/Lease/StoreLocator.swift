@@ -26,15 +26,15 @@ struct StoreLocator: Sendable {
         try Transaction.run(.write, on: pool) { transaction in
             _ = try lease(in: transaction)
             try StoreImport.load(from: files.restoredTables, in: transaction)
-            _ = try Standby.sight(in: transaction, of: node, store: store)
+            _ = try Standby.readLease(in: transaction, of: node, store: store)
             try transaction.commit()
         }
         try files.removeRestoredTables()
     }
 
     /// Reads the lease, and records in the directory that the store exists.
-    func sight() throws -> LeaseSighting {
-        let found: LeaseSighting? = try Transaction.run(.read, on: pool, body: lease)
+    func readLease() throws -> ObservedLease {
+        let found: ObservedLease? = try Transaction.run(.read, on: pool, body: lease)
         if found != nil { try files.noteStoreExists(number: store) }
         return found ?? .unused
     }
@@ -46,9 +46,9 @@ struct StoreLocator: Sendable {
     }
 
     /// The lease of a complete store; nil if there is no store and one may be created.
-    func lease(in transaction: Transaction) throws -> LeaseSighting? {
+    func lease(in transaction: Transaction) throws -> ObservedLease? {
         try Schema.requireComplete(in: transaction)
-        guard let found = try Standby.sight(in: transaction, of: node, store: store) else {
+        guard let found = try Standby.readLease(in: transaction, of: node, store: store) else {
             if try files.mayCreateStore() { return nil }
             throw PostgresFailure.missing("the database has no store \(store)")
         }

@@ -15,30 +15,32 @@ struct LiveRecordCache: Sendable {
         let bytes: [UInt8]
     }
 
-    private var places: [Key: Set<Place>] = [:]
+    private var slots: [Key: Set<LogSlot>] = [:]
     /// The total number of cached slots.
     private var weight: Int = 0
 
-    subscript(name: KeyName) -> Set<Place>? { places[Key(scope: name.scope, bytes: name.key.utf8)] }
+    subscript(name: KeyName) -> Set<LogSlot>? {
+        slots[Key(scope: name.scope, bytes: name.key.utf8)]
+    }
 
     /// - Parameter versions: All live versions of each key, as just read.
     mutating func remember(_ versions: [KeyName: [HeldVersion]]) {
-        if max(weight, places.count) > StoreLimits.cached { self = LiveRecordCache() }
+        if max(weight, slots.count) > StoreLimits.cacheEntries { self = LiveRecordCache() }
         for (name, live) in versions where !live.isEmpty && self[name] == nil {
             weight += live.count
-            places[Key(scope: name.scope, bytes: name.key.utf8)] = Set(
+            slots[Key(scope: name.scope, bytes: name.key.utf8)] = Set(
                 live.map {
-                    Place(LogName(scope: name.scope, author: $0.dot.author), $0.dot.sequence)
+                    LogSlot(LogName(scope: name.scope, author: $0.dot.author), $0.dot.sequence)
                 })
         }
     }
 
-    mutating func note(_ place: Place, of key: [UInt8], isLive: Bool) {
-        let key = Key(scope: place.log.scope, bytes: key)
-        guard var live: Set<Place> = places.removeValue(forKey: key) else { return }
+    mutating func note(_ slot: LogSlot, of key: [UInt8], isLive: Bool) {
+        let key = Key(scope: slot.log.scope, bytes: key)
+        guard var live: Set<LogSlot> = slots.removeValue(forKey: key) else { return }
         weight -= live.count
-        if isLive { live.insert(place) } else { live.remove(place) }
+        if isLive { live.insert(slot) } else { live.remove(slot) }
         weight += live.count
-        places[key] = live
+        slots[key] = live
     }
 }

@@ -26,7 +26,7 @@ struct Overlay {
 
     /// The name of the entry of a log `r`, without the transaction ID.
     private var logKey: SQL { key(endingIn: "'\\x00'::bytea || r.author") }
-    private var tallyKey: SQL { key(endingIn: "'\\x01'::bytea") }
+    private var liveCountKey: SQL { key(endingIn: "'\\x01'::bytea") }
 
     private func key(endingIn suffix: SQL) -> SQL {
         var start: SQL = "(SELECT value FROM \(prefixRow))"
@@ -58,10 +58,10 @@ struct Overlay {
     }
 
     /// The table `tally` with its current values. An entry holds the difference from its row.
-    var tallies: SQL {
+    var liveCounts: SQL {
         """
         (SELECT store, scope, o.ctid AS entry, live + coalesce(\(number), 0) AS live
-        FROM holdfast.tally r \(joinEntry(of: tallyKey)))
+        FROM holdfast.tally r \(joinEntry(of: liveCountKey)))
         """
     }
 
@@ -69,7 +69,7 @@ struct Overlay {
     func merged(_ table: String) -> SQL {
         switch table {
         case "log": logs
-        case "tally": tallies
+        case "tally": liveCounts
         case "mark": "(SELECT * FROM holdfast.mark WHERE name < 'overlay' OR name >= 'overlay0')"
         default: "holdfast.\(identifier: table)"
         }
@@ -100,7 +100,7 @@ struct Overlay {
                 FROM c WHERE t.store = c.store AND t.scope = c.scope AND t.author = c.author
                 """)
         merge(
-            tallies,
+            liveCounts,
             by: """
                 UPDATE holdfast.tally t SET live = c.live
                 FROM c WHERE t.store = c.store AND t.scope = c.scope
@@ -134,9 +134,9 @@ struct Overlay {
     }
 
     /// - Parameter batch: Rows of a difference and a scope.
-    func addToTallies(_ batch: SQL) -> SQL {
+    func addToLiveCounts(_ batch: SQL) -> SQL {
         upsert(
-            "\(batch) r(difference, scope)", key: tallyKey,
+            "\(batch) r(difference, scope)", key: liveCountKey,
             value: "int8send(coalesce(\(number), 0) + difference)", table: "tally",
             newRow: "0, scope")
     }

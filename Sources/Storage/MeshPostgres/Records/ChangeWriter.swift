@@ -14,8 +14,8 @@ internal import MeshTrust
 final class ChangeWriter {
     var state: WriterState
     /// The digest leaves that changed.
-    private(set) var dirty: Set<Place> = []
-    private(set) var recordsCut = 0
+    private(set) var dirty: Set<LogSlot> = []
+    private(set) var recordsRevoked = 0
     private(set) var losersDropped = 0
 
     private let session: Session
@@ -38,7 +38,7 @@ final class ChangeWriter {
     }
 
     /// Queues the changes, so that later queries of the transaction see them.
-    func apply(_ changes: [Change]) throws {
+    func apply(_ changes: [StoreChange]) throws {
         try records.load(changes.compactMap(existingRecord))
         for change in changes { try apply(change) }
         flush()
@@ -50,42 +50,44 @@ final class ChangeWriter {
     }
 
     /// The record that a change will look up, for prefetching.
-    private func existingRecord(of change: Change) -> Place? {
+    private func existingRecord(of change: StoreChange) -> LogSlot? {
         switch change {
-        case .supersede(let log, let sequence, _, _), .rekey(let log, let sequence, _, _),
+        case .supersede(let log, let sequence, _, _), .setSuccessor(let log, let sequence, _, _),
             .revive(let log, let sequence), .remove(let log, let sequence):
-            Place(log, sequence)
-        case .insert(let record): expectsLeftovers ? Place(record.log, record.sequence) : nil
-        case .removePast, .commit, .removeCommit, .head, .removeLog, .mend, .hole, .doubt, .filled,
-            .discard, .notice, .evidence, .forgetEvidence, .loser, .revocation, .answer, .life,
-            .epoch, .forgetLoser, .forgetNotices, .mark:
+            LogSlot(log, sequence)
+        case .insert(let record): expectsLeftovers ? LogSlot(record.log, record.sequence) : nil
+        case .removePast, .commit, .removeCommit, .head, .removeLog, .repair, .hole, .unproven,
+            .filled,
+            .discard, .notice, .evidence, .forgetEvidence, .loser, .revocation, .idempotencyEntry,
+            .generation,
+            .epoch, .forgetLoser, .forgetNotices, .metadata:
             nil
         }
     }
 
-    private func apply(_ change: Change) throws {
+    private func apply(_ change: StoreChange) throws {
         let (store, forks) = (session.store, ForkTables(session: session))
         switch change {
         case .insert(let record): try insert(record)
         case .supersede(let log, let sequence, let by, let share),
-            .rekey(let log, let sequence, let by, let share):
-            try update(Place(log, sequence)) { $0.superseded = (advance(), share, by) }
+            .setSuccessor(let log, let sequence, let by, let share):
+            try update(LogSlot(log, sequence)) { $0.superseded = (nextPosition(), share, by) }
         case .revive(let log, let sequence):
-            try update(Place(log, sequence)) { entry in
-                if entry.superseded.take() != nil { entry.position = advance() }
+            try update(LogSlot(log, sequence)) { entry in
+                if entry.superseded.take() != nil { entry.position = nextPosition() }
             }
-        case .remove(let log, let sequence): try remove(Place(log, sequence))
+        case .remove(let log, let sequence): try remove(LogSlot(log, sequence))
         case .removePast(let log, let first): try truncate(log, from: first)
         case .discard(let position):
             try remove(where: "store = \(store) AND arrival = \(position)")
-        case .mend(let log, let sequence, let id): try repair(Place(log, sequence), id: id)
+        case .repair(let log, let sequence, let id): try repair(LogSlot(log, sequence), id: id)
         case .commit(let header, let signature, let proof, let parity):
-            buffer.commits[Place(header.log, header.first)] = HeldCommit(
+            buffer.commits[LogSlot(header.log, header.first)] = HeldCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: [:])
-            if header.first == 1 { forgetFamily(of: header.log) }
+            if header.first == 1 { invalidateFamily(of: header.log) }
         case .removeCommit(let log, let first):
-            buffer.commits[Place(log, first)] = .some(nil)
-            if first == 1 { forgetFamily(of: log) }
+            buffer.commits[LogSlot(log, first)] = .some(nil)
+            if first == 1 { invalidateFamily(of: log) }
         case .head(let log, let head, let header, let signature):
             setHead(of: log, to: head, signed: SignedHeader(header, signature))
         case .removeLog(let log): removeLog(log)
@@ -96,7 +98,7 @@ final class ChangeWriter {
                     INSERT INTO holdfast.hole
                     VALUES(\(store), \(sequence), \(log.scope), \(log.author)) ON CONFLICT DO NOTHING
                     """)
-        case .doubt(let log, let range):
+        case .unproven(let log, let range):
             flush()
             changeHoles(
                 log, range,
@@ -107,30 +109,30 @@ final class ChangeWriter {
                     """)
         case .filled(let log, let range):
             changeHoles(log, range, by: "DELETE FROM holdfast.hole WHERE \(within(log, range))")
-        case .notice(let name): announce(name.key.utf8, in: name.scope)
+        case .notice(let name): addFeedNotice(name.key.utf8, in: name.scope)
         case .evidence(let log, let headers):
             try forks.addEvidence(headers, of: log)
-            forgetFamily(of: log)
+            invalidateFamily(of: log)
         case .forgetEvidence(let log):
             forks.removeEvidence(of: log)
-            forgetFamily(of: log)
+            invalidateFamily(of: log)
         case .loser(let name, let node, let message):
             losersDropped += try forks.addLoser(name, of: node, message: message)
         case .forgetLoser(let name): forks.removeLoser(name)
         case .forgetNotices(let last):
             flush()
             FeedQueries(session: session).removeNotices(through: last)
-        case .mark(let name, let value): MarkTable(session: session).set(name, to: value)
+        case .metadata(let name, let value): MetadataTable(session: session).set(name, to: value)
         case .revocation(let revocation): add(revocation)
-        case .answer(let name, let answer): buffer.answers.append((name, answer))
-        case .life(let life): setColumn("life = \(Int64(bitPattern: life.value))")
+        case .idempotencyEntry(let name, let response): buffer.responses.append((name, response))
+        case .generation(let generation): setColumn("life = \(Int64(bitPattern: generation.value))")
         case .epoch(let name): beginEpoch(name)
         }
     }
 
     /// Saves the changed leaves.
     func finish() {
-        if state.families.count > StoreLimits.cached { state.families = [:] }
+        if state.families.count > StoreLimits.cacheEntries { state.families = [:] }
         session.queue(
             for: dirty,
             """
@@ -141,63 +143,63 @@ final class ChangeWriter {
 
     // MARK: Records
 
-    private func advance() -> FeedPosition {
+    private func nextPosition() -> FeedPosition {
         state.position = state.position.next(at: wall)
         return state.position
     }
 
     /// Adds a record to the counts (+1), or takes it out of them (-1).
-    private func count(_ entry: RecordBuffer.Entry, at place: Place, sign: Int) {
+    private func count(_ entry: RecordBuffer.Entry, at slot: LogSlot, sign: Int) {
         if let share = entry.superseded?.share {
             state.undo.add(rows: sign, bytes: sign * entry.byteCount, to: share)
         } else {
-            buffer.tallies[place.log.scope, default: 0] += sign
-            state.liveRecords.note(place, of: entry.key, isLive: sign > 0)
-            markDirty(place.log, place.number...place.number)
+            buffer.liveCounts[slot.log.scope, default: 0] += sign
+            state.liveRecords.note(slot, of: entry.key, isLive: sign > 0)
+            markDirty(slot.log, slot.number...slot.number)
         }
     }
 
     private func insert(_ record: NewRecord) throws {
-        let place = Place(record.log, record.sequence)
-        if expectsLeftovers { try remove(place) }
-        count(records.insert(record, at: advance()), at: place, sign: 1)
+        let slot = LogSlot(record.log, record.sequence)
+        if expectsLeftovers { try remove(slot) }
+        count(records.insert(record, at: nextPosition()), at: slot, sign: 1)
     }
 
-    private func update(_ place: Place, _ change: (inout RecordBuffer.Entry) -> Void) throws {
-        guard var entry = try records.entry(at: place) else { return }
-        count(entry, at: place, sign: -1)
+    private func update(_ slot: LogSlot, _ change: (inout RecordBuffer.Entry) -> Void) throws {
+        guard var entry = try records.entry(at: slot) else { return }
+        count(entry, at: slot, sign: -1)
         change(&entry)
-        count(entry, at: place, sign: 1)
-        records.update(place, to: entry)
+        count(entry, at: slot, sign: 1)
+        records.update(slot, to: entry)
     }
 
-    private func remove(_ place: Place) throws {
-        guard let entry = try records.entry(at: place) else { return }
-        records.delete(place)
-        removed(entry, at: place)
+    private func remove(_ slot: LogSlot) throws {
+        guard let entry = try records.entry(at: slot) else { return }
+        records.delete(slot)
+        didRemove(entry, at: slot)
     }
 
     @discardableResult
     private func remove(where condition: SQL) throws -> Int {
         let rows = try records.delete(where: condition)
-        for (place, entry) in rows { removed(entry, at: place) }
+        for (slot, entry) in rows { didRemove(entry, at: slot) }
         return rows.count
     }
 
-    private func removed(_ entry: RecordBuffer.Entry, at place: Place) {
-        count(entry, at: place, sign: -1)
-        if entry.superseded == nil { announce(entry.key, in: place.log.scope) }
+    private func didRemove(_ entry: RecordBuffer.Entry, at slot: LogSlot) {
+        count(entry, at: slot, sign: -1)
+        if entry.superseded == nil { addFeedNotice(entry.key, in: slot.log.scope) }
     }
 
-    private func announce(_ key: [UInt8], in scope: Scope) {
-        let position = advance()
+    private func addFeedNotice(_ key: [UInt8], in scope: Scope) {
+        let position = nextPosition()
         buffer.notices[WriteBuffer.Notice(scope: scope, key: key)] = position
     }
 
     /// Rewrites the hash and the key of a record whose bytes are intact.
-    private func repair(_ place: Place, id: Digest) throws {
+    private func repair(_ slot: LogSlot, id: Digest) throws {
         flush()
-        let condition = within(place.log, place.number...place.number)
+        let condition = within(slot.log, slot.number...slot.number)
         let rows = try session.rows("SELECT bytes FROM holdfast.record WHERE \(condition)")
         guard let row = rows.first,
             let record = try? Record(decoding: session.decrypted(row.bytes(0)))
@@ -205,12 +207,12 @@ final class ChangeWriter {
         session.queue(
             """
             UPDATE holdfast.record SET id = \(id.array), key = \(record.key.utf8),
-            arrival = CASE WHEN share IS NULL THEN \(advance().column) ELSE arrival END
+            arrival = CASE WHEN share IS NULL THEN \(nextPosition().column) ELSE arrival END
             WHERE \(condition)
             """)
-        records.forget(place)
+        records.forget(slot)
         state.liveRecords = LiveRecordCache()
-        markDirty(place.log, place.number...place.number)
+        markDirty(slot.log, slot.number...slot.number)
     }
 
     // MARK: Logs
@@ -222,16 +224,18 @@ final class ChangeWriter {
     private func markDirty(_ log: LogName, _ range: ClosedRange<UInt64>) {
         let first = DigestTree.leaf(of: max(range.lowerBound, 1))
         for leaf in first...DigestTree.leaf(of: max(range.upperBound, 1)) {
-            dirty.insert(Place(log, leaf))
+            dirty.insert(LogSlot(log, leaf))
         }
     }
 
-    private func forgetFamily(of log: LogName) { state.families[log.family] = nil }
+    private func invalidateFamily(of log: LogName) { state.families[log.family] = nil }
 
     private func setHead(of log: LogName, to head: LogHead, signed: SignedHeader) {
         buffer.heads[log] = (head, signed)
-        if state.families[log.family]?.heads[log.author.life] == nil { forgetFamily(of: log) }
-        state.families[log.family]?.set(log.author.life, head)
+        if state.families[log.family]?.heads[log.author.generation] == nil {
+            invalidateFamily(of: log)
+        }
+        state.families[log.family]?.set(log.author.generation, head)
         // The tree may have grown a level, even if no leaf has changed.
         markDirty(log, head.frontier...head.frontier)
     }
@@ -239,7 +243,7 @@ final class ChangeWriter {
     private func changeHoles(_ log: LogName, _ range: ClosedRange<UInt64>, by statement: SQL) {
         session.queue(statement)
         markDirty(log, range)
-        forgetFamily(of: log)
+        invalidateFamily(of: log)
     }
 
     private func truncate(_ log: LogName, from first: UInt64) throws {
@@ -247,8 +251,8 @@ final class ChangeWriter {
         session.queue("DELETE FROM holdfast.hole WHERE \(within(log, first...UInt64.max))")
         session.queue(
             "DELETE FROM holdfast.batch WHERE \(session.within(log)) AND first >= \(first)")
-        recordsCut += try remove(where: within(log, first...UInt64.max))
-        forgetFamily(of: log)
+        recordsRevoked += try remove(where: within(log, first...UInt64.max))
+        invalidateFamily(of: log)
     }
 
     private func removeLog(_ log: LogName) {
@@ -257,7 +261,7 @@ final class ChangeWriter {
         session.queue("DELETE FROM holdfast.log WHERE \(session.within(log))")
         ForkTables(session: session).removeEvidence(of: log)
         markDirty(log, 1...1)
-        forgetFamily(of: log)
+        invalidateFamily(of: log)
     }
 
     // MARK: The store

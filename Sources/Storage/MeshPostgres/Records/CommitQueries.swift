@@ -29,8 +29,8 @@ struct CommitQueries {
     /// The commits that overlap spans, each once, ascending.
     func overlapping(_ spans: [Span]) -> Deferred<[HeldCommit]> {
         rows(overlapping: spans).map { rows in
-            var seen: Set<Place> = []
-            return try rows.filter { seen.insert(Place(try $0.log(), $0.unsigned(2))).inserted }
+            var seen: Set<LogSlot> = []
+            return try rows.filter { seen.insert(LogSlot(try $0.log(), $0.unsigned(2))).inserted }
                 .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
         }
     }
@@ -46,18 +46,20 @@ struct CommitQueries {
     }
 
     /// The nearest commit that starts before each sequence number, or after it.
-    func nearest(to places: [Place], isBefore: Bool) -> Deferred<[Place: HeldCommit]> {
+    func nearest(to slots: [LogSlot], isBefore: Bool) -> Deferred<[LogSlot: HeldCommit]> {
         let side: SQL =
             isBefore ? "first < u.number ORDER BY first DESC" : "first > u.number ORDER BY first"
         return session.queue(
-            for: places,
+            for: slots,
             """
-            SELECT b.*, u.number FROM \(SQL.batch(places)), LATERAL (
+            SELECT b.*, u.number FROM \(SQL.batch(slots)), LATERAL (
                 SELECT \(Self.columns) FROM holdfast.batch
                 WHERE \(session.withinEach) AND \(side) LIMIT 1) b
             """
         ).map { rows in
-            try rows.reduce(into: [:]) { $0[Place(try $1.log(), $1.unsigned(8))] = try verify($1) }
+            try rows.reduce(into: [:]) {
+                $0[LogSlot(try $1.log(), $1.unsigned(8))] = try verify($1)
+            }
         }
     }
 
@@ -99,7 +101,7 @@ struct CommitQueries {
             let parity = LeafParity(stored: row.bytes(7), count: header.count)
         else {
             let furthest = first &+ UInt64(CommitHeader.recordsMax - 1)
-            session.damage.insert(.commit(log, first...max(first, min(last, furthest))))
+            session.corruptItems.insert(.commit(log, first...max(first, min(last, furthest))))
             return nil
         }
         return HeldCommit(

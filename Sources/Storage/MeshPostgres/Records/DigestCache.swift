@@ -8,7 +8,7 @@ internal import Synchronization
 final class DigestCache: Sendable {
     private struct State {
         var logs: [Scope: ComparedLogs] = [:]
-        var dirty: [Scope: Set<Place>] = [:]
+        var dirty: [Scope: Set<LogSlot>] = [:]
         var dirtyLeaves = 0
         /// Every anti-entropy round lists scopes. Both are rebuilt when they are nil.
         var sorted: [Scope]?
@@ -45,7 +45,7 @@ final class DigestCache: Sendable {
 
     func reset() { state.withLock { $0 = State() } }
 
-    func markDirty(_ leaves: some Sequence<Place>) {
+    func markDirty(_ leaves: some Sequence<LogSlot>) {
         state.withLock { state in
             for leaf in leaves {
                 let scope = leaf.log.scope
@@ -65,8 +65,8 @@ final class DigestCache: Sendable {
             for summary in summaries {
                 switch summary {
                 case .log(let scope, let log): state.logs[scope, default: ComparedLogs()].set(log)
-                case .seal(let seal):
-                    state.logs[seal.scope, default: ComparedLogs()].set(seal: seal)
+                case .lineageSummary(let header):
+                    state.logs[header.scope, default: ComparedLogs()].set(summary: header)
                 case .removed(let log):
                     state.logs[log.scope]?.remove(log.author)
                     shrunk.insert(log.scope)

@@ -26,7 +26,7 @@ struct DigestTables {
     /// A log as anti-entropy compares it.
     enum Summary: Sendable {
         case log(Scope, LogState)
-        case seal(CommitHeader)
+        case lineageSummary(CommitHeader)
         case removed(LogName)
     }
 
@@ -36,28 +36,30 @@ struct DigestTables {
     func summaries() -> Deferred<[Summary]> {
         session.queue(
             """
-            SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSeal) THEN header END
+            SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSummary) THEN header END
             FROM \(session.logs) l WHERE store = \(session.store)
             """
         ).map { rows in
             try rows.map { row in
                 let log = try row.log()
-                if let seal = try? CommitHeader(decoding: row.bytes(4)) { return .seal(seal) }
+                if let header = try? CommitHeader(decoding: row.bytes(4)) {
+                    return .lineageSummary(header)
+                }
                 let state = LogState(
                     author: log.author, frontier: row.unsigned(2), root: row.digest(3))
-                return log.author.life.isSeal ? .removed(log) : .log(log.scope, state)
+                return log.author.generation.isSummary ? .removed(log) : .log(log.scope, state)
             }
         }
     }
 
-    func dirtyLeaves() -> Deferred<[Place]> {
+    func dirtyLeaves() -> Deferred<[LogSlot]> {
         session.queue(
             "SELECT scope, author, leaf FROM holdfast.dirty WHERE store = \(session.store)"
-        ).map { try $0.map { Place(try $0.log(), $0.unsigned(2)) } }
+        ).map { try $0.map { LogSlot(try $0.log(), $0.unsigned(2)) } }
     }
 
     /// The live records of leaves, without holes, ascending.
-    func records(in leaves: [Place]) -> Deferred<[Place: [(offset: UInt8, id: Digest)]]> {
+    func records(in leaves: [LogSlot]) -> Deferred<[LogSlot: [(offset: UInt8, id: Digest)]]> {
         let span = DigestTree.leafSpan
         // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.
         let inLeaf: SQL = """
@@ -81,7 +83,7 @@ struct DigestTables {
                 {
                     records.append((UInt8((sequence &- 1) % span), id))
                 }
-                all[Place(try row.log(), row.unsigned(2))] = records
+                all[LogSlot(try row.log(), row.unsigned(2))] = records
             }
         }
     }
@@ -111,7 +113,7 @@ struct DigestTables {
             DELETE FROM holdfast.dirty WHERE store = \(session.store)
             AND scope = ANY(\(each: scopes)) RETURNING scope, author, leaf
             """
-        ).map { Place(try $0.log(), $0.unsigned(2)) }
+        ).map { LogSlot(try $0.log(), $0.unsigned(2)) }
         let byLog = Dictionary(grouping: leaves, by: \.log)
         let contents = records(in: leaves)
         let ends = try LogQueries(session: session).ends(of: Array(byLog.keys)).get()
@@ -134,8 +136,8 @@ struct DigestTables {
         save(computed, roots: roots, of: ends.map(\.log))
         let present: [Summary] = zip(ends, roots).map { end, root in
             let state = LogState(author: end.log.author, frontier: end.head.frontier, root: root)
-            return end.log.author.life.isSeal
-                ? .seal(end.signed.header) : .log(end.log.scope, state)
+            return end.log.author.generation.isSummary
+                ? .lineageSummary(end.signed.header) : .log(end.log.scope, state)
         }
         let removed = byLog.keys.filter { frontiers[$0] == nil }.map(Summary.removed)
         return removed + present

@@ -31,14 +31,14 @@ struct FeedQueries {
         var entries: [(key: KeyName, entry: FeedEntry)] = try rows.compactMap(records.verify).map {
             (
                 KeyName(scope: $0.log.scope, key: $0.held.record.key),
-                .came($0.log.scope, $0.held, at: $0.position)
+                .added($0.log.scope, $0.held, at: $0.position)
             )
         }
         for row in notices {
             guard let scope = Scope(row.text(0)), let key = try? RecordKey(validating: row.bytes(1))
             else { continue }
             let name = KeyName(scope: scope, key: key)
-            entries.append((name, .went(name, at: FeedPosition(column: row.unsigned(2)))))
+            entries.append((name, .removed(name, at: FeedPosition(column: row.unsigned(2)))))
         }
         let byteCount: Int = rows.reduce(0) { $0 + $1.bytes(4).count }
         let isFull: Bool = rows.count == limit || byteCount >= StoreLimits.pageBytes
@@ -70,7 +70,7 @@ struct FeedQueries {
         let (store, number): (SQL, UInt64) = (session.store, position.column)
         let pending = session.queue(
             "SELECT name, start FROM holdfast.epoch WHERE store = \(store) ORDER BY start, term")
-        let mark: Deferred<CommitMark> = session.transaction.commitMark()
+        let counter: Deferred<CommitCounter> = session.transaction.commitCounter()
         let isStored: Bool = try session.rows(
             """
             SELECT EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND arrival = \(number))
@@ -79,7 +79,8 @@ struct FeedQueries {
             """)[0].bool(0)
         let epochs = try pending.get()
         guard let index = epochs.firstIndex(where: { $0.bytes(0) == epoch }) else { return false }
-        let end: UInt64 = try epochs.dropFirst(index + 1).first?.unsigned(1) ?? mark.get().feedEnd
+        let end: UInt64 =
+            try epochs.dropFirst(index + 1).first?.unsigned(1) ?? counter.get().feedEnd
         let boundaries = [0, end] + epochs.map { $0.unsigned(1) }
         return number <= end && (isStored || boundaries.contains(number))
     }

@@ -13,19 +13,19 @@ struct ForkTables {
     func addEvidence(_ headers: [SignedHeader], of log: LogName) throws {
         var all =
             try LogQueries(session: session).evidence(where: session.within(log)).get()[log] ?? []
-        for one in headers where !all.contains(where: { $0.header == one.header }) {
-            all.append(one)
+        for signed in headers where !all.contains(where: { $0.header == signed.header }) {
+            all.append(signed)
         }
         let wanted = RecordTransaction.evidence(all.map(\.header), in: session.mesh)
-        let kept = all.filter { wanted.contains($0.header) }
+        let retained = all.filter { wanted.contains($0.header) }
             .sorted { $0.header.first < $1.header.first }
         removeEvidence(of: log)
         session.queue(
-            for: kept,
+            for: retained,
             """
             INSERT INTO holdfast.evidence
             SELECT \(session.store), u.rank, \(log.scope), \(log.author), u.header, u.signature
-            FROM unnest(\(each: kept.map(\.header.encoded)), \(each: kept.map(\.signature.bytes)))
+            FROM unnest(\(each: retained.map(\.header.encoded)), \(each: retained.map(\.signature.bytes)))
             WITH ORDINALITY u(header, signature, rank)
             """)
     }
@@ -61,12 +61,12 @@ struct ForkTables {
     func addLoser(_ name: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
         let known = try losers(named: [name]).get()[name]
         if known != nil, message == nil { return 0 }
-        let united = message.map { known??.uniting($0) ?? $0 }
+        let merged = message.map { known??.merging($0) ?? $0 }
         let ofNode: SQL = "store = \(session.store) AND node = \(node.array)"
         session.queue(
             """
             INSERT INTO holdfast.loser SELECT \(session.store), coalesce(max(number), 0) + 1,
-            \(name.array), \(node.array), \(nullable: united.map { session.encrypted($0.encoded) })
+            \(name.array), \(node.array), \(nullable: merged.map { session.encrypted($0.encoded) })
             FROM holdfast.loser WHERE \(ofNode) ON CONFLICT (store, name)
             DO UPDATE SET number = excluded.number, node = excluded.node, bytes = excluded.bytes
             """)

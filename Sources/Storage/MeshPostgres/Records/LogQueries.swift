@@ -17,18 +17,18 @@ struct LogQueries {
     let session: Session
 
     /// Matches the logs that summarise earlier logs: their generation has the top 16 bits set.
-    static let isSeal: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
+    static let isSummary: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
 
     /// Selects from the logs `l` that match a condition.
-    private func select(where condition: SQL, withBeginning: Bool = false) -> SQL {
+    private func select(where condition: SQL, withFirstCommit: Bool = false) -> SQL {
         let sameLog: SQL = "store = l.store AND scope = l.scope AND author = l.author"
-        let beginning: SQL =
-            withBeginning
+        let firstHeader: SQL =
+            withFirstCommit
             ? "(SELECT header FROM holdfast.batch WHERE \(sameLog) AND first = 1)" : "NULL::bytea"
         return """
             SELECT scope, author, frontier, header, signature, head,
             (SELECT sequence FROM holdfast.hole WHERE \(sameLog) ORDER BY sequence LIMIT 1),
-            \(beginning) FROM \(session.logs) l WHERE \(condition)
+            \(firstHeader) FROM \(session.logs) l WHERE \(condition)
             """
     }
 
@@ -47,14 +47,14 @@ struct LogQueries {
     }
 
     /// Reads the heads of each node's logs in a scope. Every requested family has an entry.
-    func families(_ names: [FamilyName]) -> Deferred<[FamilyName: Family]> {
+    func families(_ names: [LogFamilyID]) -> Deferred<[LogFamilyID: LogFamily]> {
         let members: SQL =
             "store = \(session.store) AND scope = u.scope AND author BETWEEN u.low AND u.high"
         let logs = session.queue(
             for: names,
             """
             SELECT e.* FROM \(SQL.batch(names)),
-            LATERAL (\(select(where: members, withBeginning: true)) OFFSET 0) e
+            LATERAL (\(select(where: members, withFirstCommit: true)) OFFSET 0) e
             """)
         let evidence = session.queue(
             for: names,
@@ -62,19 +62,22 @@ struct LogQueries {
             SELECT e.* FROM \(SQL.batch(names)), LATERAL (\(selectEvidence(where: members))) e
             """)
         return Deferred {
-            var heads = Dictionary(names.map { ($0, [Life: LogHead]()) }) { first, _ in first }
+            var heads = Dictionary(names.map { ($0, [WriterGeneration: LogHead]()) }) { first, _ in
+                first
+            }
             for row in try logs.get() {
                 guard var end = try verify(row) else { continue }
                 let last = end.signed.header
                 let first = last.first == 1 ? last : try? CommitHeader(decoding: row.bytes(7))
                 end.head.inherits = first?.inherits ?? []
-                end.head.hasBeginning = first != nil
-                heads[end.log.family]?[end.log.author.life] = end.head
+                end.head.hasFirstCommit = first != nil
+                heads[end.log.family]?[end.log.author.generation] = end.head
             }
             for (log, headers) in try verifyEvidence(try evidence.get()) {
-                heads[log.family]?[log.author.life, default: .none].shown = shown(by: headers)
+                heads[log.family]?[log.author.generation, default: .none].evidence = forkEvidence(
+                    by: headers)
             }
-            return heads.mapValues(Family.init)
+            return heads.mapValues(LogFamily.init)
         }
     }
 
@@ -92,8 +95,8 @@ struct LogQueries {
         session.queue(selectEvidence(where: condition)).map(verifyEvidence)
     }
 
-    func shown(by headers: [SignedHeader]?) -> LogHead.Shown? {
-        LogHead.Shown(headers?.map(\.header) ?? [], in: session.mesh)
+    func forkEvidence(by headers: [SignedHeader]?) -> LogHead.Evidence? {
+        LogHead.Evidence(headers?.map(\.header) ?? [], in: session.mesh)
     }
 
     private func selectEvidence(where condition: SQL) -> SQL {
@@ -118,7 +121,7 @@ struct LogQueries {
         guard let header = try? CommitHeader(decoding: row.bytes(3)), header.log == log,
             let signature = Signature(row.bytes(4))
         else {
-            session.damage.insert(.head(log))
+            session.corruptItems.insert(.head(log))
             return nil
         }
         let head = LogHead(
@@ -129,5 +132,5 @@ struct LogQueries {
 }
 
 extension LogName {
-    var family: FamilyName { FamilyName(scope: scope, node: author.node) }
+    var family: LogFamilyID { LogFamilyID(scope: scope, node: author.node) }
 }

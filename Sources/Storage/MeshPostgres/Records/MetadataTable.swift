@@ -3,7 +3,7 @@
 internal import MeshStore
 
 /// The table `mark`: named, unreplicated values that change in the same transaction as records.
-struct MarkTable {
+struct MetadataTable {
     let session: Session
 
     func value(of name: String) throws -> [UInt8]? { try queueValue(of: name).get() }

@@ -23,10 +23,10 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     }
 
     private struct Outcome {
-        let committed: Committed
+        let committed: CommittedTransaction
         let state: WriterState
         let revoked: RevokedLogs
-        let dirty: Set<Place>
+        let dirty: Set<LogSlot>
 
         var feedEnd: UInt64 { state.position.column }
     }
@@ -36,13 +36,13 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     /// Only the lease holder serves, so every commit passes through this process.
     package let notifier: CommitNotifier = CommitNotifier()
-    package let readers = Readers(count: 8)
+    package let readers = ReaderPool(count: 8)
     let lease: Lease
     let digests = DigestCache()
     private let node: NodeID
     private let trust: TrustDirectory
-    private let seal: StorageSeal?
-    private let expected: LeaseSighting?
+    private let cipher: StorageCipher?
+    private let expected: ObservedLease?
     private let queue = DispatchQueue(label: "mesh.store.writer")
     private let writer = Mutex(Writer())
     private let overlayGate: OverlayGate = OverlayGate()
@@ -50,24 +50,24 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     private let revoked = Mutex(RevokedLogs())
 
     init(
-        _ settings: PostgresSettings, identity: DataDirectory.Identity, seal: StorageSeal?,
-        replacing expected: LeaseSighting?
+        _ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: StorageCipher?,
+        replacing expected: ObservedLease?
     ) {
         lease = Lease(settings)
         node = identity.certificate.node
         trust = TrustDirectory(root: identity.root, own: identity.certificate)
-        self.seal = seal
+        self.cipher = cipher
         self.expected = expected
     }
 
     /// Migrates the schema. `acquireLease` then takes the lease at once, whoever holds it.
     package convenience init(
-        _ settings: PostgresSettings, identity: DataDirectory.Identity, seal: StorageSeal?
+        _ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: StorageCipher?
     ) throws {
         try PostgresFailure.translating {
             try Schema.migrate(ConnectionPool(settings, size: 1), mayCreate: true)
         }
-        self.init(settings, identity: identity, seal: seal, replacing: nil)
+        self.init(settings, identity: identity, cipher: cipher, replacing: nil)
     }
 
     package var availability: Availability { lease.availability }
@@ -77,11 +77,11 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         try lease.read { try StandbyHeartbeat.count(expected: lease.settings.standbys, in: $0) }
     }
 
-    package func erasureMarks() throws -> ErasureMarks { try lease.read(MarkTable.erasures) }
+    package func erasureMarks() throws -> ErasureMarks { try lease.read(MetadataTable.erasures) }
 
     package func haveStandbysErased() throws -> Bool {
         // The standbys of an encrypted store keep no index.
-        if seal != nil { return true }
+        if cipher != nil { return true }
         return try lease.read { transaction in
             let count: StandbyCount = try StandbyHeartbeat.count(
                 expected: lease.settings.standbys, in: transaction)
@@ -91,10 +91,10 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     }
 
     private func session(_ transaction: Transaction) -> Session {
-        Session(transaction, trust: trust, seal: seal)
+        Session(transaction, trust: trust, cipher: cipher)
     }
 
-    package func lease(
+    package func acquireLease(
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try writer.withLock { writer in
@@ -102,7 +102,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                 try lease.acquire { transaction in
                     let session = session(transaction)
                     let granted = try Takeover(
-                        session: session, node: node, settings: lease.settings, keyID: seal?.name
+                        session: session, node: node, settings: lease.settings, keyID: cipher?.keyID
                     ).run(replacing: expected, start: start)
                     let tables = DigestTables(session: session)
                     let (summaries, dirty) = (tables.summaries(), tables.dirtyLeaves())
@@ -121,7 +121,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     package func perform(
         _ transaction: RecordTransaction, under lease: WriterLease,
-        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+        done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void
     ) {
         queue.async {
             let result = Result { try self.commit(transaction, term: lease.number) }
@@ -132,7 +132,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    private func commit(_ rules: RecordTransaction, term: UInt64) throws -> Committed {
+    private func commit(_ rules: RecordTransaction, term: UInt64) throws -> CommittedTransaction {
         try writer.withLock { writer in
             guard writer.term == term else { throw StoreError.leaseLost }
             var state = writer.state.take()
@@ -163,26 +163,26 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         _ rules: RecordTransaction, _ changes: ChangeWriter, in session: Session
     ) throws -> Outcome {
         var rules = rules
-        var needs = rules.begin()
-        var damage: Set<Damage> = []
+        var reads = rules.begin()
+        var corruptItems: Set<CorruptItem> = []
         let start = changes.state.position
         while true {
-            let facts = try facts(needs, state: &changes.state, in: session)
-            damage.formUnion(facts.damage)
-            switch rules.resume(facts) {
+            let loaded = try load(reads, state: &changes.state, in: session)
+            corruptItems.formUnion(loaded.corruption)
+            switch rules.resume(loaded) {
             case .more(let list, let more):
                 try changes.apply(list)
-                needs = more
-            case .done(let list, var conclusion):
+                reads = more
+            case .done(let list, var result):
                 try changes.apply(list)
                 changes.finish()
-                conclusion.counts.recordsRevoked = changes.recordsCut
-                conclusion.counts.losersDropped = changes.losersDropped
+                result.counts.recordsRevoked = changes.recordsRevoked
+                result.counts.losersDropped = changes.losersDropped
                 let end = changes.state.position
                 return Outcome(
-                    committed: Committed(
-                        conclusion: conclusion, feed: end,
-                        hasChanged: end != start || conclusion.epoch != nil, damage: damage),
+                    committed: CommittedTransaction(
+                        outcome: result, feed: end,
+                        hasChanged: end != start || result.epoch != nil, corruptItems: corruptItems),
                     state: changes.state,
                     revoked: try trust.revokedLogs(TrustTables(session: session)),
                     dirty: changes.dirty)
@@ -190,26 +190,26 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    private func facts(
-        _ needs: Needs, state: inout WriterState, in session: Session
-    ) throws -> Facts {
+    private func load(
+        _ reads: ReadSet, state: inout WriterState, in session: Session
+    ) throws -> ReadResults {
         let rows = TrustTables(session: session)
-        session.damage = []
-        var facts = try FactLoader(session, liveRecords: state.liveRecords)
-            .load(needs, families: &state.families)
-        if state.overlayPrefix != nil, session.damage.isEmpty {
-            state.liveRecords.remember(facts.keys)
+        session.corruptItems = []
+        var loaded = try ReadSetLoader(session, liveRecords: state.liveRecords)
+            .load(reads, families: &state.families)
+        if state.overlayPrefix != nil, session.corruptItems.isEmpty {
+            state.liveRecords.remember(loaded.keys)
         }
-        facts.revoked = try trust.revokedLogs(rows)
-        for node in needs.certificates {
-            facts.certificates[node] = try trust.certificates(of: node, rows)
+        loaded.revoked = try trust.revokedLogs(rows)
+        for node in reads.certificates {
+            loaded.certificates[node] = try trust.certificates(of: node, rows)
         }
-        facts.undoUsage = state.undo.classes
-        if needs.undoShares { facts.undoShares = state.undo.shares }
-        try PostgresSnapshot(session, revoked: facts.revoked, digests: digests)
-            .addInventories(needs, &facts)
-        facts.damage = session.damage
-        return facts
+        loaded.undoUsage = state.undo.classes
+        if reads.undoShares { loaded.undoShares = state.undo.shares }
+        try PostgresSnapshot(session, revoked: loaded.revoked, digests: digests)
+            .addInventories(reads, &loaded)
+        loaded.corruption = session.corruptItems
+        return loaded
     }
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
@@ -223,7 +223,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+    package func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         if let error = availability.error { throw error }
         return try body(DigestIndex(self))
     }
@@ -237,7 +237,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    package func catchUp() throws {
+    package func runDeferredWork() throws {
         if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
     }
 
@@ -265,9 +265,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         if !isActive { overlayGate.waiveJoin() }
     }
 
-    package func keep(_ certificate: Certificate) throws {
+    package func save(_ certificate: Certificate) throws {
         try writer.withLock { _ in
-            try lease.write { try trust.keep(certificate, TrustTables(session: session($0))) }
+            try lease.write { try trust.save(certificate, TrustTables(session: session($0))) }
         }
     }
 

@@ -29,25 +29,25 @@ final class PostgresSnapshot: RecordSnapshot {
 
     var mesh: MeshID { session.mesh }
     var inventories: InventoryCache { session.trust.inventories }
-    var damage: Set<Damage> { session.damage }
+    var corruptItems: Set<CorruptItem> { session.corruptItems }
     private var store: SQL { session.store }
 
     private func within(_ scope: Scope?) -> SQL {
         scope.map { "store = \(store) AND scope = \($0)" } ?? "store = \(store)"
     }
 
-    func facts(_ needs: Needs) throws -> Facts {
-        var families: [FamilyName: Family] = [:]
-        var facts = try FactLoader(session).load(needs, families: &families)
-        facts.revoked = revoked
+    func fetch(_ reads: ReadSet) throws -> ReadResults {
+        var families: [LogFamilyID: LogFamily] = [:]
+        var loaded = try ReadSetLoader(session).load(reads, families: &families)
+        loaded.revoked = revoked
         // Uncached: an old snapshot must not fill the cache that the writer relies on.
-        for node in needs.certificates {
-            facts.certificates[node] = try session.trust.storedCertificates(of: node, trustRows)
+        for node in reads.certificates {
+            loaded.certificates[node] = try session.trust.storedCertificates(of: node, trustRows)
         }
-        if needs.undoShares { facts.undoShares = try UndoLedger.load(session).get().shares }
-        try addInventories(needs, &facts)
-        facts.damage = damage
-        return facts
+        if reads.undoShares { loaded.undoShares = try UndoLedger.load(session).get().shares }
+        try addInventories(reads, &loaded)
+        loaded.corruption = corruptItems
+        return loaded
     }
 
     // MARK: Keys
@@ -81,7 +81,7 @@ final class PostgresSnapshot: RecordSnapshot {
         return keys
     }
 
-    func contested(
+    func keysWithSiblings(
         in scope: Scope, after start: [UInt8], limit: Int
     ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
         let rows = try session.rows(
@@ -105,14 +105,18 @@ final class PostgresSnapshot: RecordSnapshot {
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         let pending = logs.evidence(where: within(scope))
         let ends = try logs.ends(where: "\(within(scope)) ORDER BY number DESC").get()
-        let sealed = ScopeLives(seals: ends.filter(\.log.author.life.isSeal).map(\.signed.header))
-        let listed = ends.filter { sealed.isSealed($0.log.author, through: $0.head.frontier) }
-        let spent = try records.empty(among: listed.map(\.log), liveOnly: true).get()
+        let generations = ScopeGenerations(
+            summaries: ends.filter(\.log.author.generation.isSummary).map(\.signed.header))
+        let listed = ends.filter {
+            generations.isSummarised($0.log.author, through: $0.head.frontier)
+        }
+        let emptyLogs = try records.empty(among: listed.map(\.log), liveOnly: true).get()
         let evidence = try pending.get()
-        return ends.filter { !$0.log.author.life.isSeal && !spent.contains($0.log) }.prefix(limit)
+        return ends.filter { !$0.log.author.generation.isSummary && !emptyLogs.contains($0.log) }
+            .prefix(limit)
             .map { end in
                 var head = end.head
-                head.shown = logs.shown(by: evidence[end.log])
+                head.evidence = logs.forkEvidence(by: evidence[end.log])
                 return (end.log, head)
             }
     }
@@ -122,7 +126,7 @@ final class PostgresSnapshot: RecordSnapshot {
         guard var head = try logs.ends(where: session.within(log)).get().first?.head else {
             return .none
         }
-        head.shown = logs.shown(by: try evidence.get()[log])
+        head.evidence = logs.forkEvidence(by: try evidence.get()[log])
         return head
     }
 
@@ -133,19 +137,19 @@ final class PostgresSnapshot: RecordSnapshot {
             .map { ($0.head.frontier, $0.signed.header, $0.signed.signature) }
     }
 
-    private func seals(in scope: Scope?) -> Deferred<[CommitHeader]> {
-        logs.ends(where: "\(within(scope)) AND \(LogQueries.isSeal)").map {
+    private func summaries(in scope: Scope?) -> Deferred<[CommitHeader]> {
+        logs.ends(where: "\(within(scope)) AND \(LogQueries.isSummary)").map {
             $0.map(\.signed.header)
         }
     }
 
-    func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
-        let listed = try seals(in: scope).get().flatMap(\.inheritedEnds)
+    func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
+        let listed = try summaries(in: scope).get().flatMap(\.inheritedEnds)
         return Dictionary(listed.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
     }
 
     func knownCounts() throws -> [Scope: UInt64] {
-        let pending = seals(in: nil)
+        let pending = summaries(in: nil)
         var ends: [Scope: [Dot]] = [:]
         for row in try session.rows(
             "SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(store)")
@@ -153,9 +157,10 @@ final class PostgresSnapshot: RecordSnapshot {
             let log = try row.log()
             ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
         }
-        let seals = Dictionary(grouping: try pending.get(), by: \.scope)
+        let summaries = Dictionary(grouping: try pending.get(), by: \.scope)
         return ends.reduce(into: [:]) { known, entry in
-            let count = ComparedLogs.knownCount(ends: entry.value, seals: seals[entry.key] ?? [])
+            let count = ComparedLogs.knownCount(
+                ends: entry.value, summaries: summaries[entry.key] ?? [])
             if count > 0 { known[entry.key] = count }
         }
     }
@@ -170,7 +175,7 @@ final class PostgresSnapshot: RecordSnapshot {
         return rows.map(\.positioned)
     }
 
-    func firstTold(
+    func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int) {
         let row = try session.rows(
@@ -196,9 +201,11 @@ final class PostgresSnapshot: RecordSnapshot {
         }
     }
 
-    func mark(_ name: String) throws -> [UInt8]? { try MarkTable(session: session).value(of: name) }
+    func metadata(_ name: String) throws -> [UInt8]? {
+        try MetadataTable(session: session).value(of: name)
+    }
 
-    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
         try FeedQueries(session: session).lastNotice(through: position, limit: limit)
     }
 
@@ -234,9 +241,10 @@ final class PostgresSnapshot: RecordSnapshot {
     // MARK: Counts
 
     func liveCount(in scope: Scope) throws -> Int {
-        let tallies: SQL = session.overlay?.tallies ?? "holdfast.tally"
-        return try session.rows("SELECT live FROM \(tallies) t WHERE \(within(scope))").first?.int(
-            0) ?? 0
+        let liveCounts: SQL = session.overlay?.liveCounts ?? "holdfast.tally"
+        return try session.rows("SELECT live FROM \(liveCounts) t WHERE \(within(scope))").first?
+            .int(
+                0) ?? 0
     }
 
     func holeCount(in scope: Scope?) throws -> Int {
@@ -283,7 +291,7 @@ final class PostgresSnapshot: RecordSnapshot {
 
     func revocations() throws -> [Revocation] { try session.trust.revocations(trustRows) }
 
-    func retired() throws -> [NodeID] { try session.trust.retired(trustRows) }
+    func retiredNodes() throws -> [NodeID] { try session.trust.retiredNodes(trustRows) }
 
     func retiredCertificates() throws -> [Certificate] {
         try session.trust.retiredCertificates(trustRows)
@@ -303,8 +311,8 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits {
-        let place = Place(LogName(scope: scope, author: author), leaf)
-        let records = try DigestTables(session: session).records(in: [place]).get()[place] ?? []
+        let slot = LogSlot(LogName(scope: scope, author: author), leaf)
+        let records = try DigestTables(session: session).records(in: [slot]).get()[slot] ?? []
         return LeafBits(records.reduce(0) { $0 | 1 << UInt64($1.offset) })
     }
 }

@@ -8,8 +8,8 @@ internal import MeshRules
 /// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips.
 ///
 /// To support another kind of read, add its query and its destination to `queueIndependent`.
-struct FactLoader {
-    private typealias Step = (inout Facts) throws -> Void
+struct ReadSetLoader {
+    private typealias Step = (inout ReadResults) throws -> Void
 
     private let session: Session
     private let records: RecordQueries
@@ -28,116 +28,118 @@ struct FactLoader {
     /// Loads everything but trust, inventories and undo usage, which callers take from caches.
     ///
     /// - Parameter families: Cached log heads, by node and scope. Receives those that were read.
-    func load(_ needs: Needs, families: inout [FamilyName: Family]) throws -> Facts {
-        var facts = Facts()
-        let named = logs.families(needs.families.filter { families[$0] == nil })
-        for step in queueIndependent(needs) + queueCommits(needs) { try step(&facts) }
+    func load(_ reads: ReadSet, families: inout [LogFamilyID: LogFamily]) throws -> ReadResults {
+        var loaded = ReadResults()
+        let named = logs.families(reads.families.filter { families[$0] == nil })
+        for step in queueIndependent(reads) + queueCommits(reads) { try step(&loaded) }
         families.merge(try named.get()) { $1 }
 
         // The second round trip: what the first results refer to.
-        let wanted = needs.families.union(Self.families(namedBy: facts.keys))
+        let wanted = reads.families.union(Self.families(namedBy: loaded.keys))
         let referenced = logs.families(wanted.filter { families[$0] == nil })
-        let rowless = needs.commits.keys.filter { needs.proofs[$0] == nil }
-            .flatMap { facts.commits[$0] ?? [] }
+        let rowless = reads.commits.keys.filter { reads.proofs[$0] == nil }
+            .flatMap { loaded.commits[$0] ?? [] }
         let withRows = records.withRows(rowless)
-        let ranges = records.records(in: Self.recordSpans(needs, facts))
+        let ranges = records.records(in: Self.recordSpans(reads, loaded))
         families.merge(try referenced.get()) { $1 }
-        for name in wanted { facts.families[name] = families[name] }
-        facts.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
+        for name in wanted { loaded.families[name] = families[name] }
+        loaded.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
         let found = try ranges.get()
-        for log in needs.records.keys {
-            facts.records[log] = (found[log] ?? []).map { ($0.held, $0.share == nil) }
+        for log in reads.records.keys {
+            loaded.records[log] = (found[log] ?? []).map { ($0.held, $0.share == nil) }
         }
-        return facts
+        return loaded
     }
 
     private func step<Value>(
-        _ result: Deferred<Value>, into path: WritableKeyPath<Facts, Value>
+        _ result: Deferred<Value>, into path: WritableKeyPath<ReadResults, Value>
     ) -> Step {
         { $0[keyPath: path] = try result.get() }
     }
 
-    private func queueIndependent(_ needs: Needs) -> [Step] {
-        let answers = AnswerTable(session: session)
-        let versions = records.versions(of: Array(needs.keys), cache: liveRecords)
-        let losers = ForkTables(session: session).losers(named: Array(needs.losers))
+    private func queueIndependent(_ reads: ReadSet) -> [Step] {
+        let responses = ResponseTable(session: session)
+        let versions = records.versions(of: Array(reads.keys), cache: liveRecords)
+        let losers = ForkTables(session: session).losers(named: Array(reads.losers))
         var steps: [Step] = [
             step(versions.map { $0.mapValues { $0.map(\.held) } }, into: \.keys),
-            step(records.empty(among: Array(needs.emptyLogs), liveOnly: false), into: \.emptyLogs),
-            step(answers.answers(to: Array(needs.idempotency)), into: \.idempotency),
+            step(records.empty(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs),
+            step(responses.responses(to: Array(reads.idempotency)), into: \.idempotency),
             step(losers.map { $0.mapValues { $0?.presentOffsets ?? [] } }, into: \.losers),
         ]
-        for node in needs.logsOf {
+        for node in reads.logsOf {
             steps.append(step(logs.frontiers(of: node).map { $0 }, into: \.logsOf[node]))
         }
-        for (log, range) in needs.undo {
+        for (log, range) in reads.undo {
             let rows = records.superseded(by: log, range)
-            steps.append(step(rows.map { $0.map(\.kept) }, into: \.undo[log]))
+            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.undo[log]))
         }
-        for name in needs.kept {
+        for name in reads.superseded {
             let rows = records.superseded(of: name)
-            steps.append(step(rows.map { $0.map(\.kept) }, into: \.kept[name]))
+            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.superseded[name]))
         }
-        for (share, count) in needs.oldest.sorted(by: { $0.key.number < $1.key.number }) {
-            let places = records.oldest(of: share, limit: count)
-            steps.append { $0.oldest += try places.get() }
+        for (share, count) in reads.oldest.sorted(by: { $0.key.number < $1.key.number }) {
+            let oldest = records.oldest(of: share, limit: count)
+            steps.append { $0.oldest += try oldest.get() }
         }
-        if needs.unproven > 0 {
-            let rows = records.unproven(limit: needs.unproven)
-            steps.append(step(rows.map { $0.map(\.kept) }, into: \.unproven))
+        if reads.unproven > 0 {
+            let rows = records.unproven(limit: reads.unproven)
+            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.unproven))
         }
-        for name in needs.marks {
+        for name in reads.metadata {
             steps.append(
-                step(MarkTable(session: session).queueValue(of: name), into: \.marks[name]))
+                step(MetadataTable(session: session).queueValue(of: name), into: \.metadata[name]))
         }
-        if needs.oldestAnswer { steps.append(step(answers.oldest(), into: \.oldestAnswer)) }
+        if reads.oldestOwnEntry { steps.append(step(responses.oldest(), into: \.oldestOwnEntry)) }
         return steps
     }
 
-    private func queueCommits(_ needs: Needs) -> [Step] {
-        let ranges = needs.commits.merging(needs.proofs) { $1 }
+    private func queueCommits(_ reads: ReadSet) -> [Step] {
+        let ranges = reads.commits.merging(reads.proofs) { $1 }
         let overlapping = commits.overlapping(Span.all(ranges))
-        let last = commits.nearest(to: needs.lastCommits.map { Place($0, .max) }, isBefore: true)
-        let ends = logs.ends(of: Array(needs.lastCommits))
-        let gaps = needs.gaps.flatMap { log, places in places.sorted().map { Place(log, $0) } }
+        let last = commits.nearest(to: reads.lastCommits.map { LogSlot($0, .max) }, isBefore: true)
+        let ends = logs.ends(of: Array(reads.lastCommits))
+        let gaps = reads.gaps.flatMap { log, sequences in
+            sequences.sorted().map { LogSlot(log, $0) }
+        }
         let before = commits.nearest(to: gaps, isBefore: true)
         let after = commits.nearest(to: gaps, isBefore: false)
         return [
-            { facts in
-                facts.commits = ranges.mapValues { _ in [] }
+            { loaded in
+                loaded.commits = ranges.mapValues { _ in [] }
                 for commit in try overlapping.get() {
-                    facts.commits[commit.header.log]?.append(commit)
+                    loaded.commits[commit.header.log]?.append(commit)
                 }
             },
-            { facts in
-                for (place, commit) in try last.get() { facts.lastCommits[place.log] = commit }
+            { loaded in
+                for (slot, commit) in try last.get() { loaded.lastCommits[slot.log] = commit }
                 for end in try ends.get() {
-                    facts.ends[end.log] = (end.signed.header, end.signed.signature)
+                    loaded.ends[end.log] = (end.signed.header, end.signed.signature)
                 }
             },
-            { facts in
+            { loaded in
                 let (before, after) = (try before.get(), try after.get())
-                for place in gaps {
-                    facts.gaps[place.log, default: []].append(
-                        CommitGap(before: before[place]?.header, after: after[place]?.header))
+                for slot in gaps {
+                    loaded.gaps[slot.log, default: []].append(
+                        CommitGap(before: before[slot]?.header, after: after[slot]?.header))
                 }
             },
         ]
     }
 
-    private static func families(namedBy keys: [KeyName: [HeldVersion]]) -> [FamilyName] {
+    private static func families(namedBy keys: [KeyName: [HeldVersion]]) -> [LogFamilyID] {
         keys.flatMap { name, versions in
             versions.flatMap { [$0.dot] + $0.record.context.dots }
-                .map { FamilyName(scope: name.scope, node: $0.author.node) }
+                .map { LogFamilyID(scope: name.scope, node: $0.author.node) }
         }
     }
 
     /// The requested ranges, and those of the loaded commits that overlap them.
-    private static func recordSpans(_ needs: Needs, _ facts: Facts) -> [Span] {
-        needs.records.flatMap { log, ranges in
+    private static func recordSpans(_ reads: ReadSet, _ loaded: ReadResults) -> [Span] {
+        reads.records.flatMap { log, ranges in
             let headers =
-                (facts.commits[log] ?? []).map(\.header)
-                + [facts.ends[log]?.header].compactMap(\.self)
+                (loaded.commits[log] ?? []).map(\.header)
+                + [loaded.ends[log]?.header].compactMap(\.self)
             let reaching = headers.map(\.range).filter { ranges.contains(where: $0.overlaps) }
             return Set(ranges + reaching).map { Span(log: log, range: $0) }
         }

@@ -23,16 +23,16 @@ struct RecordBuffer {
 
     private let session: Session
     /// The current state of rows; a nil value means that there is no such row.
-    private var entries: [Place: Entry?] = [:]
-    private var inserted: [Place: (record: NewRecord, stored: [UInt8])] = [:]
-    private var updated: Set<Place> = []
-    private var deleted: Set<Place> = []
+    private var entries: [LogSlot: Entry?] = [:]
+    private var inserted: [LogSlot: (record: NewRecord, stored: [UInt8])] = [:]
+    private var updated: Set<LogSlot> = []
+    private var deleted: Set<LogSlot> = []
 
     init(_ session: Session) { self.session = session }
 
     /// Loads rows in one round trip, ahead of their changes.
-    mutating func load(_ places: [Place]) throws {
-        let missing = places.filter { entries[$0] == nil }
+    mutating func load(_ slots: [LogSlot]) throws {
+        let missing = slots.filter { entries[$0] == nil }
         let rows = try session.queue(
             for: missing,
             """
@@ -40,48 +40,48 @@ struct RecordBuffer {
             FROM holdfast.record WHERE \(session.withinEach) AND sequence = u.number OFFSET 0) r
             """
         ).get()
-        for place in missing { entries[place] = .some(nil) }
-        for (place, entry) in try rows.map(Self.decode) { entries[place] = entry }
+        for slot in missing { entries[slot] = .some(nil) }
+        for (slot, entry) in try rows.map(Self.decode) { entries[slot] = entry }
     }
 
-    mutating func entry(at place: Place) throws -> Entry? {
-        if entries[place] == nil { try load([place]) }
-        return entries[place] ?? nil
+    mutating func entry(at slot: LogSlot) throws -> Entry? {
+        if entries[slot] == nil { try load([slot]) }
+        return entries[slot] ?? nil
     }
 
     mutating func insert(_ record: NewRecord, at position: FeedPosition) -> Entry {
-        let (place, stored) = (Place(record.log, record.sequence), session.encrypted(record.bytes))
+        let (slot, stored) = (LogSlot(record.log, record.sequence), session.encrypted(record.bytes))
         let entry = Entry(
             key: record.key.utf8, byteCount: stored.count, position: position,
             superseded: record.superseded.map { (position, $0.undo, $0.by) })
-        entries[place] = entry
-        inserted[place] = (record, stored)
+        entries[slot] = entry
+        inserted[slot] = (record, stored)
         return entry
     }
 
-    mutating func update(_ place: Place, to entry: Entry) {
-        entries[place] = entry
-        if inserted[place] == nil { updated.insert(place) }
+    mutating func update(_ slot: LogSlot, to entry: Entry) {
+        entries[slot] = entry
+        if inserted[slot] == nil { updated.insert(slot) }
     }
 
-    mutating func delete(_ place: Place) {
-        entries[place] = .some(nil)
-        updated.remove(place)
-        if inserted.removeValue(forKey: place) == nil { deleted.insert(place) }
+    mutating func delete(_ slot: LogSlot) {
+        entries[slot] = .some(nil)
+        updated.remove(slot)
+        if inserted.removeValue(forKey: slot) == nil { deleted.insert(slot) }
     }
 
     /// Deletes the rows that match a condition, and returns them in order.
-    mutating func delete(where condition: SQL) throws -> [(place: Place, entry: Entry)] {
+    mutating func delete(where condition: SQL) throws -> [(slot: LogSlot, entry: Entry)] {
         flush()
         let rows = try session.rows(
             "DELETE FROM holdfast.record WHERE \(condition) RETURNING \(Self.columns)"
         ).map(Self.decode)
-        for row in rows { entries[row.place] = .some(nil) }
-        return rows.sorted { $0.place.number < $1.place.number }
+        for row in rows { entries[row.slot] = .some(nil) }
+        return rows.sorted { $0.slot.number < $1.slot.number }
     }
 
     /// Forgets a row that was changed by another statement.
-    mutating func forget(_ place: Place) { entries[place] = nil }
+    mutating func forget(_ slot: LogSlot) { entries[slot] = nil }
 
     mutating func flush() {
         defer { (inserted, updated, deleted) = ([:], [], []) }
@@ -101,7 +101,7 @@ struct RecordBuffer {
             u(scope, author, number, arrival, gone, share, by_author, by_sequence) WHERE \(isSame)
             """)
         let new = rows(at: inserted.keys)
-        let contents = new.compactMap { inserted[$0.place] }
+        let contents = new.compactMap { inserted[$0.slot] }
         session.queue(
             for: new,
             """
@@ -114,22 +114,22 @@ struct RecordBuffer {
     }
 
     /// In feed order, which keeps neighbouring records on the same pages.
-    private func rows(at places: some Sequence<Place>) -> [(place: Place, entry: Entry)] {
-        places.compactMap { place in entries[place]?.map { (place: place, entry: $0) } }
+    private func rows(at slots: some Sequence<LogSlot>) -> [(slot: LogSlot, entry: Entry)] {
+        slots.compactMap { slot in entries[slot]?.map { (slot: slot, entry: $0) } }
             .sorted { $0.entry.position < $1.entry.position }
     }
 
-    private func stateColumns(of rows: [(place: Place, entry: Entry)]) -> SQL {
+    private func stateColumns(of rows: [(slot: LogSlot, entry: Entry)]) -> SQL {
         let superseded = rows.map(\.entry.superseded)
         return """
-            \(SQL.columns(of: rows.map(\.place.log))), \(each: rows.map(\.place.number)),
+            \(SQL.columns(of: rows.map(\.slot.log))), \(each: rows.map(\.slot.number)),
             \(each: rows.map(\.entry.position.column)), \(each: superseded.map { $0?.at.column }),
             \(each: superseded.map { $0?.share.number }), \(each: superseded.map { $0?.by.author }),
             \(each: superseded.map { $0?.by.sequence })
             """
     }
 
-    private static func decode(_ row: Row) throws -> (place: Place, entry: Entry) {
+    private static func decode(_ row: Row) throws -> (slot: LogSlot, entry: Entry) {
         var entry = Entry(
             key: row.bytes(3), byteCount: row.int(4),
             position: FeedPosition(column: row.unsigned(5))
@@ -141,6 +141,6 @@ struct RecordBuffer {
                 Dot(author: try reader.author(), sequence: row.unsigned(9))
             )
         }
-        return (Place(try row.log(), row.unsigned(2)), entry)
+        return (LogSlot(try row.log(), row.unsigned(2)), entry)
     }
 }

@@ -18,7 +18,7 @@ struct RecordRow {
     let supersededAt: FeedPosition?
 
     var positioned: (held: HeldVersion, position: FeedPosition) { (held, position) }
-    var kept: KeptVersion { KeptVersion(scope: log.scope, held: held) }
+    var scoped: ScopedVersion { ScopedVersion(scope: log.scope, held: held) }
 }
 
 /// Reads records. `OFFSET 0` in a lateral subquery keeps it one index lookup per batch entry.
@@ -53,9 +53,9 @@ struct RecordQueries {
     func versions(
         of names: [KeyName], cache: LiveRecordCache = LiveRecordCache()
     ) -> Deferred<[KeyName: [RecordRow]]> {
-        let places: [Place] = names.flatMap { Array(cache[$0] ?? []) }
+        let slots: [LogSlot] = names.flatMap { Array(cache[$0] ?? []) }
         let cached: Deferred<[Row]> = lookUp(
-            places, as: .batch(places), where: "\(session.withinEach) AND sequence = u.number")
+            slots, as: .batch(slots), where: "\(session.withinEach) AND sequence = u.number")
         let others: [KeyName] = names.filter { cache[$0] == nil }
         return lookUp(
             others,
@@ -81,9 +81,11 @@ struct RecordQueries {
     /// The live and superseded records in spans that may overlap, ascending for each log.
     func records(in spans: [Span]) -> Deferred<[LogName: [RecordRow]]> {
         rows(in: spans).map { rows in
-            var seen: Set<Place> = []
-            let all = try rows.filter { seen.insert(Place(try $0.log(), $0.unsigned(2))).inserted }
-                .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
+            var seen: Set<LogSlot> = []
+            let all = try rows.filter {
+                seen.insert(LogSlot(try $0.log(), $0.unsigned(2))).inserted
+            }
+            .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
             return Dictionary(grouping: all, by: \.log)
         }
     }
@@ -91,16 +93,16 @@ struct RecordQueries {
     /// Adds the state of their records to commits.
     func withRows(_ commits: [HeldCommit]) -> Deferred<[HeldCommit]> {
         rows(in: commits.map { Span(log: $0.header.log, range: $0.header.range) }).map { rows in
-            var states: [Place: HeldCommit.Row] = [:]
+            var states: [LogSlot: HeldCommit.Row] = [:]
             for row in rows {
                 let hash = Record.id(of: session.decrypted(row.bytes(4)), in: session.mesh)
-                states[Place(try row.log(), row.unsigned(2))] = HeldCommit.Row(
-                    id: row.digest(3), isLive: row.isNull(8), isWhole: hash == row.digest(3))
+                states[LogSlot(try row.log(), row.unsigned(2))] = HeldCommit.Row(
+                    id: row.digest(3), isLive: row.isNull(8), isIntact: hash == row.digest(3))
             }
             return commits.map { commit in
                 var rows: [UInt64: HeldCommit.Row] = [:]
                 for sequence in commit.header.range {
-                    rows[sequence] = states[Place(commit.header.log, sequence)]
+                    rows[sequence] = states[LogSlot(commit.header.log, sequence)]
                 }
                 return HeldCommit(
                     header: commit.header, signature: commit.signature, proof: commit.proof,
@@ -120,23 +122,23 @@ struct RecordQueries {
     }
 
     /// The superseded records of a node in a scope.
-    func superseded(of family: FamilyName) -> Deferred<[RecordRow]> {
+    func superseded(of family: LogFamilyID) -> Deferred<[RecordRow]> {
         verified(
             where: """
                 store = \(session.store) AND scope = \(family.scope) AND share IS NOT NULL
-                AND author BETWEEN \(Author(node: family.node, life: Life(0)))
-                AND \(Author(node: family.node, life: Life(.max))) ORDER BY author, sequence
+                AND author BETWEEN \(Author(node: family.node, generation: WriterGeneration(0)))
+                AND \(Author(node: family.node, generation: WriterGeneration(.max))) ORDER BY author, sequence
                 """)
     }
 
-    func oldest(of share: UndoShare, limit: Int) -> Deferred<[KeptPlace]> {
+    func oldest(of share: UndoShare, limit: Int) -> Deferred<[SupersededRow]> {
         verified(
             where: """
                 store = \(session.store) AND share = \(share.number) ORDER BY gone LIMIT \(limit)
                 """
         ).map { rows in
             rows.map {
-                KeptPlace(
+                SupersededRow(
                     log: $0.log, sequence: $0.held.dot.sequence, id: $0.held.id, share: share,
                     byteCount: $0.storedByteCount, stamp: $0.held.record.stamp)
             }
@@ -176,7 +178,7 @@ struct RecordQueries {
             let record = try? Record(decoding: bytes), record.key.utf8 == row.bytes(5),
             let merge = UInt8(exactly: row.int(6)).flatMap(MergeKind.init)
         else {
-            session.damage.insert(.record(log, sequence))
+            session.corruptItems.insert(.record(log, sequence))
             return nil
         }
         let dot = Dot(author: log.author, sequence: sequence)

@@ -10,7 +10,7 @@ internal import MeshStore
 ///
 /// This server's own are numbered from 1 upwards and its neighbours' from -1 downwards, so each
 /// kind evicts only its own oldest entries.
-struct AnswerTable {
+struct ResponseTable {
     /// The last numbers that were assigned, as magnitudes.
     struct Counters {
         var own = 0
@@ -35,7 +35,7 @@ struct AnswerTable {
         ).map { Counters(own: max(0, $0[0].int(0)), neighbours: -min(0, $0[0].int(1))) }
     }
 
-    func answers(to names: [String]) -> Deferred<[String: StoredAnswer]> {
+    func responses(to names: [String]) -> Deferred<[String: IdempotencyEntry]> {
         session.queue(
             for: names,
             """
@@ -47,7 +47,7 @@ struct AnswerTable {
     }
 
     /// The oldest of this server's own responses, once older ones have been dropped.
-    func oldest() -> Deferred<StoredAnswer?> {
+    func oldest() -> Deferred<IdempotencyEntry?> {
         session.queue(
             """
             SELECT bytes FROM holdfast.answer WHERE store = \(session.store) AND number > (
@@ -58,13 +58,13 @@ struct AnswerTable {
         ).map { $0.first.flatMap { Self.decode($0.bytes(0)) } }
     }
 
-    func add(_ answers: [(name: String, answer: StoredAnswer)], counters: inout Counters) {
+    func add(_ responses: [(name: String, answer: IdempotencyEntry)], counters: inout Counters) {
         let before = counters
         var rows: [String: (number: Int, bytes: [UInt8])] = [:]
-        for (name, answer) in answers {
-            let isOwn = !name.hasPrefix(StoredAnswer.neighboursMark)
+        for (name, response) in responses {
+            let isOwn = !name.hasPrefix(IdempotencyEntry.neighbourPrefix)
             if isOwn { counters.own += 1 } else { counters.neighbours += 1 }
-            rows[name] = (isOwn ? counters.own : -counters.neighbours, Self.encode(answer))
+            rows[name] = (isOwn ? counters.own : -counters.neighbours, Self.encode(response))
         }
         session.queue(
             for: rows,
@@ -93,7 +93,7 @@ struct AnswerTable {
     }
 
     /// Receipts of a large batch repeat their author; PostgreSQL compresses such values.
-    private static func encode(_ answer: StoredAnswer) -> [UInt8] {
+    private static func encode(_ response: IdempotencyEntry) -> [UInt8] {
         var writer = WireWriter()
         func write(_ dots: [Dot]) {
             writer.count(dots.count)
@@ -102,14 +102,14 @@ struct AnswerTable {
                 writer.u64(dot.sequence)
             }
         }
-        writer.append(answer.request)
-        writer.u8(answer.trace == nil ? 0 : 1)
-        if let trace = answer.trace {
+        writer.append(response.request)
+        writer.u8(response.trace == nil ? 0 : 1)
+        if let trace = response.trace {
             writer.u64(trace.fingerprint.bits)
             writer.u64(trace.origin.value)
-            write(trace.marks)
+            write(trace.anchors)
         }
-        for receipt in answer.receipts {
+        for receipt in response.receipts {
             write(receipt.dot.map { [$0] } ?? [])
             write(receipt.live)
             writer.u8(
@@ -123,7 +123,7 @@ struct AnswerTable {
     }
 
     /// An unreadable response counts as absent.
-    private static func decode(_ bytes: [UInt8]) -> StoredAnswer? {
+    private static func decode(_ bytes: [UInt8]) -> IdempotencyEntry? {
         var reader = WireReader(bytes)
         func dots() throws -> [Dot] {
             try (0..<reader.count("dots", limit: 1 << 20)).map { _ in
@@ -137,7 +137,7 @@ struct AnswerTable {
                 ? nil
                 : RequestTrace(
                     fingerprint: RequestFingerprint(bits: try reader.u64()),
-                    origin: HybridTime(try reader.u64()), marks: try dots())
+                    origin: HybridTime(try reader.u64()), anchors: try dots())
             var receipts: [Receipt] = []
             while reader.left > 0 {
                 let (own, live, flags) = (try dots(), try dots(), try reader.u8())
@@ -149,7 +149,7 @@ struct AnswerTable {
                         dot: own.first, live: live, isNew: flags & Flag.isNew != 0, value: value,
                         tag: tag.isEmpty ? nil : tag, number: number))
             }
-            return StoredAnswer(request: request, receipts: receipts, trace: trace)
+            return IdempotencyEntry(request: request, receipts: receipts, trace: trace)
         } catch { return nil }
     }
 }

@@ -12,17 +12,17 @@ final class Session {
     let transaction: Transaction
     let trust: TrustDirectory
     let mesh: MeshID
-    private let seal: StorageSeal?
+    private let cipher: StorageCipher?
     /// Corrupt rows that were read.
-    var damage: Set<Damage> = []
+    var corruptItems: Set<CorruptItem> = []
     /// It is nil if the store is known to have no overlay.
     var overlay: Overlay?
 
-    init(_ transaction: Transaction, trust: TrustDirectory, seal: StorageSeal?) {
+    init(_ transaction: Transaction, trust: TrustDirectory, cipher: StorageCipher?) {
         self.transaction = transaction
         overlay = transaction.overlay
         self.trust = trust
-        self.seal = seal
+        self.cipher = cipher
         mesh = trust.root.meshID
     }
 
@@ -50,10 +50,10 @@ final class Session {
     /// The condition for the rows of the log that a batch `u` names.
     var withinEach: SQL { "store = \(store) AND scope = u.scope AND author = u.author" }
 
-    func encrypted(_ bytes: [UInt8]) -> [UInt8] { seal?.seal(bytes) ?? bytes }
+    func encrypted(_ bytes: [UInt8]) -> [UInt8] { cipher?.encrypt(bytes) ?? bytes }
 
     /// Returns no bytes for a corrupt ciphertext, which then fails verification.
-    func decrypted(_ bytes: [UInt8]) -> [UInt8] { seal.map { $0.open(bytes) ?? [] } ?? bytes }
+    func decrypted(_ bytes: [UInt8]) -> [UInt8] { cipher.map { $0.decrypt(bytes) ?? [] } ?? bytes }
 }
 
 /// A range of sequence numbers in one log.
@@ -67,7 +67,7 @@ struct Span {
 }
 
 /// A sequence number in one log, or the index of a leaf in its Merkle tree.
-struct Place: Hashable {
+struct LogSlot: Hashable {
     let log: LogName
     let number: UInt64
 
@@ -82,9 +82,9 @@ extension SQL {
 
     static func batch(_ logs: [LogName]) -> SQL { "unnest(\(columns(of: logs))) u(scope, author)" }
 
-    static func batch(_ places: [Place]) -> SQL {
+    static func batch(_ slots: [LogSlot]) -> SQL {
         """
-        unnest(\(columns(of: places.map(\.log))), \(each: places.map(\.number)))
+        unnest(\(columns(of: slots.map(\.log))), \(each: slots.map(\.number)))
         u(scope, author, number)
         """
     }
@@ -97,11 +97,11 @@ extension SQL {
     }
 
     /// All writer generations of a node lie between the authors `low` and `high`.
-    static func batch(_ families: [FamilyName]) -> SQL {
+    static func batch(_ families: [LogFamilyID]) -> SQL {
         """
         unnest(\(each: families.map(\.scope)),
-        \(each: families.map { Author(node: $0.node, life: Life(0)) }),
-        \(each: families.map { Author(node: $0.node, life: Life(.max)) })) u(scope, low, high)
+        \(each: families.map { Author(node: $0.node, generation: WriterGeneration(0)) }),
+        \(each: families.map { Author(node: $0.node, generation: WriterGeneration(.max)) })) u(scope, low, high)
         """
     }
 }

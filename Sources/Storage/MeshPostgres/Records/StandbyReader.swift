@@ -30,20 +30,20 @@ final class StandbyReader: StandbyStore {
 
     func read<T>(_ body: (any RecordSnapshot, FeedEnd) throws -> T) throws -> T {
         try run { transaction in
-            let pending = transaction.queue(CommitMark.query(store: pool.settings.store))
+            let pending = transaction.queue(CommitCounter.query(store: pool.settings.store))
             let row: Row = try storeRow("epoch, term, arrival", in: transaction)
-            let end: UInt64 = CommitMark.feedEnd(
+            let end: UInt64 = CommitCounter.feedEnd(
                 try pending.get(), term: row.int(1), arrival: row.unsigned(2))
             // Only the rules and anti-entropy use a snapshot's revocations and digests.
             let snapshot = PostgresSnapshot(
-                Session(transaction, trust: trust, seal: nil), revoked: RevokedLogs(),
+                Session(transaction, trust: trust, cipher: nil), revoked: RevokedLogs(),
                 digests: DigestCache())
             return try body(
                 snapshot, FeedEnd(epoch: row.bytes(0), position: FeedPosition(column: end)))
         }
     }
 
-    func isSealed() throws -> Bool { try run { try !storeRow("seal", in: $0).isNull(0) } }
+    func isEncrypted() throws -> Bool { try run { try !storeRow("seal", in: $0).isNull(0) } }
 
     func scopes() throws -> [Scope] {
         let rows: [Row] = try run {
@@ -53,11 +53,13 @@ final class StandbyReader: StandbyStore {
     }
 
     func root() throws -> RootDocument {
-        let notes = try run { try cipher.read(.identity, limit: StoreLimits.notesOfOne, in: $0) }
+        let notes = try run {
+            try cipher.read(.identity, limit: StoreLimits.notesPerPrefix, in: $0)
+        }
         return SharedIdentity.root(in: notes, of: trust.root.meshID) ?? trust.root
     }
 
-    func erasureMarks() throws -> ErasureMarks { try run(MarkTable.erasures) }
+    func erasureMarks() throws -> ErasureMarks { try run(MetadataTable.erasures) }
 
     private func storeRow(_ columns: SQL, in transaction: Transaction) throws -> Row {
         let rows: [Row] = try transaction.rows(

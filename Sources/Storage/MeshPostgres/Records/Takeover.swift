@@ -18,7 +18,7 @@ struct Takeover {
     ///
     /// - Parameter expected: The state in which the lease must still be; nil takes it regardless.
     func run(
-        replacing expected: LeaseSighting?, start: (StoredStart?) -> StartDecision
+        replacing expected: ObservedLease?, start: (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         let store = session.store
         session.queue(
@@ -26,12 +26,12 @@ struct Takeover {
             INSERT INTO holdfast.store(store, node, seal)
             VALUES(\(store), \(node.array), \(nullable: keyID?.array)) ON CONFLICT DO NOTHING
             """)
-        let sighting = try Standby.sight(
+        let observed = try Standby.readLease(
             in: session.transaction, of: node, store: settings.store, isLocking: true)
-        guard expected == nil || expected == sighting else { throw StoreError.leaseLost }
+        guard expected == nil || expected == observed else { throw StoreError.leaseLost }
         try session.transaction.overlay.merge()
         let frontiers = LogQueries(session: session).frontiers(of: node)
-        let marks: Deferred<[Row]> = session.queue(CommitMark.query(store: settings.store))
+        let counterRows: Deferred<[Row]> = session.queue(CommitCounter.query(store: settings.store))
         let row = try session.rows(
             """
             SELECT seal, term, life, incarnation, epoch, arrival, commits FROM holdfast.store
@@ -41,17 +41,20 @@ struct Takeover {
             throw StoreError.unusable(
                 "the records of store \(settings.store) are encrypted with a different key")
         }
-        let mark = CommitMark(try marks.get())
+        let counter = CommitCounter(try counterRows.get())
         let position = FeedPosition(
-            column: CommitMark.feedEnd(try marks.get(), term: row.int(1), arrival: row.unsigned(5)))
-        let life = Life(row.bits(2))
+            column: CommitCounter.feedEnd(
+                try counterRows.get(), term: row.int(1), arrival: row.unsigned(5)))
+        let generation = WriterGeneration(row.bits(2))
         let stored = StoredStart(
-            node: node, life: life, incarnation: Incarnation(row.bits(3)), epoch: row.bytes(4),
+            node: node, generation: generation, incarnation: Incarnation(row.bits(3)),
+            epoch: row.bytes(4),
             position: position,
-            written: try frontiers.get().filter { $0.key.author.life == life }.values.reduce(0, &+))
+            written: try frontiers.get().filter { $0.key.author.generation == generation }.values
+                .reduce(0, &+))
         let lease = WriterLease(
             number: row.unsigned(1) + 1, start: start(row.isNull(2) ? nil : stored), feed: position)
-        save(lease, commits: max(mark.commits, row.int(6)))
+        save(lease, commits: max(counter.commits, row.int(6)))
         return lease
     }
 
@@ -61,7 +64,7 @@ struct Takeover {
             """
             UPDATE holdfast.store SET term = \(lease.number), epoch = \(start.epoch),
             arrival = \(lease.feed.column), commits = \(commits),
-            life = \(Int64(bitPattern: start.life.value)),
+            life = \(Int64(bitPattern: start.generation.value)),
             incarnation = \(Int64(bitPattern: start.incarnation.value)) WHERE store = \(store)
             """)
         session.queue(

@@ -13,18 +13,18 @@ struct WriteBuffer {
     }
 
     /// By their first sequence number; a nil value deletes the commit.
-    var commits: [Place: HeldCommit?] = [:]
+    var commits: [LogSlot: HeldCommit?] = [:]
     var heads: [LogName: (head: LogHead, signed: SignedHeader)] = [:]
     var notices: [Notice: FeedPosition] = [:]
     /// By how much the number of live records changes.
-    var tallies: [Scope: Int] = [:]
-    var answers: [(name: String, answer: StoredAnswer)] = []
+    var liveCounts: [Scope: Int] = [:]
+    var responses: [(name: String, answer: IdempotencyEntry)] = []
 
     mutating func flush(to session: Session, state: inout WriterState) {
         defer { self = WriteBuffer() }
         writeCommits(session)
         writeHeads(session, lastNumber: &state.logNumber)
-        AnswerTable(session: session).add(answers, counters: &state.answers)
+        ResponseTable(session: session).add(responses, counters: &state.responses)
         session.queue(
             for: notices,
             """
@@ -33,18 +33,18 @@ struct WriteBuffer {
             \(each: notices.keys.map(\.key)))
             ON CONFLICT (store, scope, key) DO UPDATE SET arrival = excluded.arrival
             """)
-        writeTallies(session)
+        writeLiveCounts(session)
     }
 
-    private func writeTallies(_ session: Session) {
-        let changed = tallies.filter { $0.value != 0 }
+    private func writeLiveCounts(_ session: Session) {
+        let changed = liveCounts.filter { $0.value != 0 }
         if changed.isEmpty { return }
         let batch: SQL = "unnest(\(each: Array(changed.values)), \(each: Array(changed.keys)))"
         let inPlace: SQL = """
             INSERT INTO holdfast.tally AS t SELECT \(session.store), * FROM \(batch)
             ON CONFLICT (store, scope) DO UPDATE SET live = t.live + excluded.live
             """
-        session.queue(session.overlay?.addToTallies(batch) ?? inPlace)
+        session.queue(session.overlay?.addToLiveCounts(batch) ?? inPlace)
     }
 
     private func writeCommits(_ session: Session) {

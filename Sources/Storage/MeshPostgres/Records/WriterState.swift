@@ -12,24 +12,26 @@ struct WriterState: Sendable {
     var position: FeedPosition
     /// The highest number that a log was given.
     var logNumber: Int
-    var answers: AnswerTable.Counters
+    var responses: ResponseTable.Counters
     var undo: UndoLedger
-    var families: [FamilyName: Family] = [:]
+    var families: [LogFamilyID: LogFamily] = [:]
     /// It is nil while there is no `Overlay`.
     var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
 
     init(loading session: Session) throws {
-        let (answers, undo) = (AnswerTable(session: session).counters(), UndoLedger.load(session))
-        let mark: Deferred<CommitMark> = session.transaction.commitMark()
+        let (responses, undo) = (
+            ResponseTable(session: session).counters(), UndoLedger.load(session)
+        )
+        let counter: Deferred<CommitCounter> = session.transaction.commitCounter()
         let prefix: Deferred<[UInt8]?> = session.transaction.overlay.storedPrefix()
         logNumber = try session.rows(
             "SELECT max(number) FROM holdfast.log WHERE store = \(session.store) AND number > 0"
         )[0].int(0)
-        position = FeedPosition(column: try mark.get().feedEnd)
+        position = FeedPosition(column: try counter.get().feedEnd)
         overlayPrefix = try prefix.get()
-        self.answers = try answers.get()
+        self.responses = try responses.get()
         self.undo = try undo.get()
     }
 }

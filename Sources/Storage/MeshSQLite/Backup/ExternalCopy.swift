@@ -7,8 +7,8 @@ internal import MeshStore
 /// A copy of the database made by SQLite's `.backup` or `VACUUM INTO`.
 ///
 /// Both keep the space for page checksums but do not fill it, so the copy looks corrupt.
-enum StockCopy {
-    private static let pageSize = PageSum.pageByteCount
+enum ExternalCopy {
+    private static let pageSize = PageChecksum.pageByteCount
     private static let magic = Array("SQLite format 3\0".utf8)
     // Offsets in the file header ("Database File Format", 1.3).
     private static let (pageSizeOffset, journalOffsets, reserveOffset) = (16, 18..<20, 20)
@@ -22,15 +22,15 @@ enum StockCopy {
     /// Corruption must not receive valid checksums, so this needs a trace that only copying leaves:
     /// `VACUUM INTO` turns WAL mode off, and `.backup` restarts the schema cookie.
     static func adoptIfPresent(in files: DatabaseFiles) throws {
-        guard !PageLayer.isWatching(files.database), files.logSize == 0,
+        guard !ChecksumVFS.isMonitoring(files.database), files.logSize == 0,
             let header = try LocalFile(files.database)?.read(pageSize, at: 0),
-            header.starts(with: magic), !PageSum.matches(header, number: 1),
-            PageSum.corrected(header, number: 1) == nil,
+            header.starts(with: magic), !PageChecksum.matches(header, number: 1),
+            PageChecksum.corrected(header, number: 1) == nil,
             header[journalOffsets].allSatisfy({ $0 == rollbackJournal })
                 || header.bigEndian(at: cookieOffset) < ownCookieMin,
             (try? check(files.database)) != nil
         else { return }
-        try files.forgetLog()
+        try files.removeLogMetadata()
         try SQLiteRestore.markRestored(files.database)
         try writeChecksums(files.database)
     }
@@ -60,7 +60,7 @@ enum StockCopy {
         let version = header.bigEndian(at: versionOffset)
         try SchemaHistory.released.check(version)
         guard version != 0, header.bigEndian(at: pageSizeOffset, width: 2) == pageSize,
-            header[reserveOffset] == PageSum.byteCount
+            header[reserveOffset] == PageChecksum.byteCount
         else {
             throw StoreError.unusable(
                 "it is another program's database, or was rebuilt from '.dump', which loses the schema version and the space for page checksums; copy with '.backup' or 'VACUUM INTO'"
@@ -75,7 +75,9 @@ enum StockCopy {
         defer { close(descriptor) }
         guard let file = try LocalFile(path) else { throw StoreError.system("read", path) }
         func write(_ pages: [UInt8], at offset: Int) throws {
-            guard pwrite(descriptor, summed(pages, at: offset), pages.count, offset) == pages.count
+            guard
+                pwrite(descriptor, withChecksums(pages, at: offset), pages.count, offset)
+                    == pages.count
             else { throw StoreError.system("write", path) }
         }
         func sync() throws {
@@ -94,14 +96,15 @@ enum StockCopy {
         try sync()
     }
 
-    private static func summed(_ pages: [UInt8], at offset: Int) -> [UInt8] {
+    private static func withChecksums(_ pages: [UInt8], at offset: Int) -> [UInt8] {
         var pages = pages
         pages.withUnsafeMutableBytes { pages in
             for start in stride(from: 0, to: pages.count, by: pageSize) {
                 let page = UnsafeRawBufferPointer(rebasing: pages[start..<start + pageSize])
-                let sum = PageSum.of(page, number: Int64((offset + start) / pageSize + 1))
+                let checksum = PageChecksum.of(page, number: Int64((offset + start) / pageSize + 1))
                 pages.storeBytes(
-                    of: sum.littleEndian, toByteOffset: start + PageSum.offset, as: UInt64.self)
+                    of: checksum.littleEndian, toByteOffset: start + PageChecksum.offset,
+                    as: UInt64.self)
             }
         }
         return pages

@@ -20,7 +20,7 @@ final class PageSnapshot: Sendable {
         func isSaved(_ index: Int) -> Bool { saved[index / 64] >> (index % 64) & 1 == 1 }
     }
 
-    private static let pageSize = PageSum.pageByteCount
+    private static let pageSize = PageChecksum.pageByteCount
     /// Saving stops below this much free space, which is left to writes.
     private static let reservedSpace = 16 << 20
 

@@ -2,7 +2,7 @@
 
 /// Verifies the checksums of a database file that is read from start to end.
 struct PageVerifier {
-    private static let pageSize = PageSum.pageByteCount
+    private static let pageSize = PageChecksum.pageByteCount
 
     /// The latest pointer-map page, which shows which of the following pages are free.
     private var map: [UInt8] = []
@@ -15,7 +15,8 @@ struct PageVerifier {
             for start in stride(from: 0, to: pages.count, by: Self.pageSize) {
                 let page = UnsafeRawBufferPointer(rebasing: pages[start..<start + Self.pageSize])
                 let number = (offset + start) / Self.pageSize + 1
-                let isIntact = PageSum.carried(by: page) == PageSum.of(page, number: Int64(number))
+                let isIntact =
+                    PageChecksum.stored(in: page) == PageChecksum.of(page, number: Int64(number))
                 // SQLite may never have written a page that it does not use.
                 guard isIntact || isUnused(number) else { return number }
                 if number == PointerMap.page(for: number) { map = Array(page) }

@@ -15,8 +15,8 @@ package enum SQLiteRestore {
     package static func adopt(
         _ path: String, as identity: DataDirectory.Identity, verifiesRecords: Bool
     ) throws {
-        try StockCopy.check(path)
-        try StockCopy.writeChecksums(path)
+        try ExternalCopy.check(path)
+        try ExternalCopy.writeChecksums(path)
         guard try open(path, { try Meta.get($0, "node") }) == identity.certificate.node.array else {
             throw StoreError.otherNode
         }
@@ -28,7 +28,7 @@ package enum SQLiteRestore {
         while let position = next {
             next = try records.read { snapshot in
                 let entries = try snapshot.feed(after: position, limit: 256)
-                guard snapshot.damage.isEmpty else {
+                guard snapshot.corruptItems.isEmpty else {
                     throw StoreError.unusable("a record fails its checksum")
                 }
                 return entries.last?.position
@@ -47,8 +47,8 @@ package enum SQLiteRestore {
             try Meta.remove(db, "epoch")
             // The original may have closed these gaps or issued more receipt numbers since the
             // copy. A duplicate increment must not be cancelled twice.
-            try Meta.remove(db, "mark/" + HistoryGaps.mark)
-            try Meta.remove(db, "mark/" + SeriesAllocator.headerMark)
+            try Meta.remove(db, "mark/" + HistoryGaps.metadataKey)
+            try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
         }
     }
 
@@ -61,14 +61,14 @@ package enum SQLiteRestore {
     package static func removeRemains(of path: String) throws {
         let files = DatabaseFiles(database: path, disk: LocalDisk())
         try files.discardDraft()
-        try files.forgetLog()
+        try files.removeLogMetadata()
     }
 
     static func open<T>(_ path: String, _ body: (Database) throws -> T) throws -> T {
         do {
-            return try PageLayer.withChecksums(path) {
+            return try ChecksumVFS.withChecksums(path) {
                 let pool = try DatabasePool(path: path, options: Schema.options())
-                let result = try pool.change(body)
+                let result = try pool.write(body)
                 try pool.withWriter { try $0.checkpoint(.truncate) }
                 pool.close()
                 return result

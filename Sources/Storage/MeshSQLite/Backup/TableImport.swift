@@ -39,7 +39,7 @@ package struct TableImport {
                     try target.add(Cells(columns: part.columns, values: row), of: part.table)
                 }
             }
-            try SalvagedTables(db, trust: trust, seal: RowSeal(nil)).resetDerivedState()
+            try SalvagedTables(db, trust: trust, cipher: RowCipher(nil)).resetDerivedState()
         }
     }
 
@@ -65,42 +65,43 @@ package struct TableImport {
         guard let scope = Scope(String(decoding: row.bytes("scope"), as: UTF8.self)),
             let author: Author = try? reader.author()
         else { throw StoreError.unusable("a row of the backup has an invalid scope or author") }
-        guard scope.isOfMesh || scope.namespace == namespace else { return nil }
+        guard scope.isBuiltIn || scope.namespace == namespace else { return nil }
         return try caches.makeKey(db, LogName(scope: scope, author: author))
     }
 
     private func addRecord(_ row: Cells, to log: LogKey) throws {
-        let place = RecordPlace(
+        let metadata = RowMetadata(
             log: log, sequence: row.number("sequence"), id: row.digest("id"),
-            merge: UInt8(truncatingIfNeeded: row.number("merge")), gone: nil)
+            merge: UInt8(truncatingIfNeeded: row.number("merge")), superseded: nil)
         let values: [SQLValue] = [
             .sequence(row.number("arrival")), .int(log.scope), .int(log.author),
-            .sequence(place.sequence), .text(row.bytes("key")), .fixed(place.id),
-            .bytes(row.bytes("bytes")), .int(Int64(place.merge)), .null, .null, .null, .null,
-            .bits(place.sum),
+            .sequence(metadata.sequence), .text(row.bytes("key")), .fixed(metadata.id),
+            .bytes(row.bytes("bytes")), .int(Int64(metadata.merge)), .null, .null, .null, .null,
+            .bits(metadata.checksum),
         ]
         try insert(values, into: "record")
     }
 
     private func addCommit(_ row: Cells, to log: LogKey) throws {
         let (first, last): (UInt64, UInt64) = (row.number("first"), row.number("last"))
-        let sum: UInt64 = Sums.batch(
+        let checksum: UInt64 = Checksums.commit(
             log, first, last: last, header: row.bytes("header"), signature: row.bytes("signature"),
             proof: row.bytes("proof"), parity: row.bytes("parity"))
         let blobs: [SQLValue] = ["header", "signature", "proof", "parity"].map {
             .bytes(row.bytes($0))
         }
         let range: [SQLValue] = [.sequence(first), .sequence(last)]
-        try insert(log.values + range + blobs + [SQLValue.bits(sum)], into: "batch")
+        try insert(log.values + range + blobs + [SQLValue.bits(checksum)], into: "batch")
         if first == 1 { try insert(log.values + blobs.prefix(2), into: "beginning") }
     }
 
     private func addHead(_ row: Cells, of log: LogKey) throws {
         let (header, signature): ([UInt8], [UInt8]) = (row.bytes("header"), row.bytes("signature"))
         let (frontier, head): (UInt64, Digest) = (row.number("frontier"), row.digest("head"))
-        let sum: UInt64 = Sums.log(log, frontier, header: header, signature: signature, head: head)
+        let checksum: UInt64 = Checksums.log(
+            log, frontier, header: header, signature: signature, head: head)
         let values: [SQLValue] = [
-            .sequence(frontier), .bytes(header), .bytes(signature), .fixed(head), .bits(sum),
+            .sequence(frontier), .bytes(header), .bytes(signature), .fixed(head), .bits(checksum),
         ]
         try insert(log.values + values, into: "log")
     }

@@ -12,56 +12,56 @@ internal import Synchronization
 /// write-ahead log. Files without a `PageMonitor` pass through unchanged.
 ///
 /// Source: sqlite.org, "The OS Interface or VFS"; "The Checksum VFS Shim" is similar.
-package enum PageLayer {
+package enum ChecksumVFS {
     /// The name of the underlying VFS.
-    fileprivate static let belowName = Mutex("unix")
+    fileprivate static let baseName = Mutex("unix")
 
     /// Enables checksums for later connections to a file, for as long as the monitor is retained.
     ///
     /// - Throws: if the VFS could not be registered, or the path is invalid.
-    static func watch(_ path: String) throws(StoreError) -> PageWatch {
+    static func monitor(_ path: String) throws(StoreError) -> PageMonitor {
         guard isRegistered, let full = fullPath(path) else {
             throw .unusable("SQLite cannot open \(path) with page checksums")
         }
-        return PageWatch.watching(full)
+        return PageMonitor.register(full)
     }
 
     /// Runs `body` with checksums written and verified for every connection to `path`.
     package static func withChecksums<T>(_ path: String, _ body: () throws -> T) throws -> T {
-        try withExtendedLifetime(watch(path), body)
+        try withExtendedLifetime(monitor(path), body)
     }
 
     /// Whether a store in this process uses the file.
-    static func isWatching(_ path: String) -> Bool {
-        fullPath(path).flatMap(PageWatch.ofFile) != nil
+    static func isMonitoring(_ path: String) -> Bool {
+        fullPath(path).flatMap(PageMonitor.find) != nil
     }
 
     /// Replaces the underlying VFS, for example with a simulated disk.
-    package static func put(over name: String) {
+    package static func install(over name: String) {
         _ = isRegistered
-        belowName.withLock { $0 = name }
+        baseName.withLock { $0 = name }
     }
 
     private static func fullPath(_ path: String) -> String? {
-        guard let below else { return nil }
-        var full = [CChar](repeating: 0, count: Int(below.pointee.mxPathname) + 1)
-        let code = below.pointee.xFullPathname?(below, path, Int32(full.count), &full)
+        guard let baseVFS else { return nil }
+        var full = [CChar](repeating: 0, count: Int(baseVFS.pointee.mxPathname) + 1)
+        let code = baseVFS.pointee.xFullPathname?(baseVFS, path, Int32(full.count), &full)
         // The mask also accepts SQLITE_OK_SYMLINK.
         guard let code, code & 0xff == SQLITE_OK else { return nil }
         return full.withUnsafeBufferPointer { $0.baseAddress.map { String(cString: $0) } }
     }
 
     /// Reserves space for the checksum in each page of a new file. Call before the first write.
-    static func reserve(_ connection: OpaquePointer?) {
-        var count = Int32(PageSum.byteCount)
+    static func reserveChecksumSpace(_ connection: OpaquePointer?) {
+        var count = Int32(PageChecksum.byteCount)
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
     }
 
     /// Whether the file's pages reserve that space. Without it, checksums would overwrite rows.
-    static func hasRoom(_ connection: OpaquePointer?) -> Bool {
+    static func hasChecksumSpace(_ connection: OpaquePointer?) -> Bool {
         var count: Int32 = -1
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
-        return count == Int32(PageSum.byteCount)
+        return count == Int32(PageChecksum.byteCount)
     }
 
     /// A connection's main file, which is valid while the connection is open.
@@ -72,15 +72,15 @@ package enum PageLayer {
     }
 
     private static let isRegistered: Bool = {
-        let layer = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
-        layer.initialize(to: sqlite3_vfs())
-        layer.pointee.iVersion = 2
-        layer.pointee.szOsFile = Int32(MemoryLayout<OpenFile>.size)
-        layer.pointee.mxPathname = below?.pointee.mxPathname ?? 512
-        layer.pointee.zName = UnsafePointer(strdup("mesh-pages"))
-        layer.pointee.xOpen = open
-        setPathMethods(layer)
-        return sqlite3_vfs_register(layer, 1) == SQLITE_OK
+        let vfs = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
+        vfs.initialize(to: sqlite3_vfs())
+        vfs.pointee.iVersion = 2
+        vfs.pointee.szOsFile = Int32(MemoryLayout<OpenFile>.size)
+        vfs.pointee.mxPathname = baseVFS?.pointee.mxPathname ?? 512
+        vfs.pointee.zName = UnsafePointer(strdup("mesh-pages"))
+        vfs.pointee.xOpen = open
+        setPathMethods(vfs)
+        return sqlite3_vfs_register(vfs, 1) == SQLITE_OK
     }()
 
     fileprivate static let methods: UInt = {
@@ -94,8 +94,8 @@ package enum PageLayer {
     }()
 }
 
-private var below: UnsafeMutablePointer<sqlite3_vfs>? {
-    PageLayer.belowName.withLock { sqlite3_vfs_find($0) }
+private var baseVFS: UnsafeMutablePointer<sqlite3_vfs>? {
+    ChecksumVFS.baseName.withLock { sqlite3_vfs_find($0) }
 }
 
 /// A C-style subclass of `sqlite3_file` that points to a retained `PageFile`.
@@ -111,16 +111,16 @@ private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> PageFile? {
 }
 
 private func open(
-    _ layer: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
+    _ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
     file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, out: UnsafeMutablePointer<Int32>?
 ) -> Int32 {
-    guard let file, let below else { return SQLITE_CANTOPEN }
+    guard let file, let baseVFS else { return SQLITE_CANTOPEN }
     file.pointee.pMethods = nil
     let memory = UnsafeMutableRawPointer.allocate(
-        byteCount: Int(below.pointee.szOsFile), alignment: 16)
-    memory.initializeMemory(as: UInt8.self, repeating: 0, count: Int(below.pointee.szOsFile))
+        byteCount: Int(baseVFS.pointee.szOsFile), alignment: 16)
+    memory.initializeMemory(as: UInt8.self, repeating: 0, count: Int(baseVFS.pointee.szOsFile))
     let inner = memory.assumingMemoryBound(to: sqlite3_file.self)
-    let code = below.pointee.xOpen?(below, name, inner, flags, out) ?? SQLITE_CANTOPEN
+    let code = baseVFS.pointee.xOpen?(baseVFS, name, inner, flags, out) ?? SQLITE_CANTOPEN
     guard code == SQLITE_OK else {
         if inner.pointee.pMethods != nil { _ = inner.pointee.pMethods.pointee.xClose?(inner) }
         memory.deallocate()
@@ -130,45 +130,45 @@ private func open(
         inner, memory, kind: kind(name, flags), isReadOnly: flags & SQLITE_OPEN_READONLY != 0)
     let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
     open.pointee.handle = Unmanaged.passRetained(handle).toOpaque()
-    open.pointee.base.pMethods = UnsafePointer(bitPattern: PageLayer.methods)
+    open.pointee.base.pMethods = UnsafePointer(bitPattern: ChecksumVFS.methods)
     return SQLITE_OK
 }
 
 private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kind {
     guard let name, flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0,
-        let watch = PageWatch.ofFile(String(cString: sqlite3_filename_database(name)))
+        let monitor = PageMonitor.find(String(cString: sqlite3_filename_database(name)))
     else { return .other }
-    if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(watch) }
+    if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(monitor) }
     let index: WALIndex? = handle(sqlite3_database_file_object(name))?.index
-    let frames = LogFrames(watch, index: index)
+    let frames = WALFrames(monitor, index: index)
     index?.log = frames
     return .log(frames)
 }
 
-private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
-    layer.pointee.xDelete = { _, name, syncs in
-        below?.pointee.xDelete?(below, name, syncs) ?? SQLITE_IOERR
+private func setPathMethods(_ vfs: UnsafeMutablePointer<sqlite3_vfs>) {
+    vfs.pointee.xDelete = { _, name, syncs in
+        baseVFS?.pointee.xDelete?(baseVFS, name, syncs) ?? SQLITE_IOERR
     }
-    layer.pointee.xAccess = { _, name, flags, out in
-        below?.pointee.xAccess?(below, name, flags, out) ?? SQLITE_IOERR
+    vfs.pointee.xAccess = { _, name, flags, out in
+        baseVFS?.pointee.xAccess?(baseVFS, name, flags, out) ?? SQLITE_IOERR
     }
-    layer.pointee.xFullPathname = { _, name, count, out in
-        below?.pointee.xFullPathname?(below, name, count, out) ?? SQLITE_CANTOPEN
+    vfs.pointee.xFullPathname = { _, name, count, out in
+        baseVFS?.pointee.xFullPathname?(baseVFS, name, count, out) ?? SQLITE_CANTOPEN
     }
-    layer.pointee.xRandomness = { _, count, out in
-        below?.pointee.xRandomness?(below, count, out) ?? 0
+    vfs.pointee.xRandomness = { _, count, out in
+        baseVFS?.pointee.xRandomness?(baseVFS, count, out) ?? 0
     }
-    layer.pointee.xSleep = { _, microseconds in
-        below?.pointee.xSleep?(below, microseconds) ?? 0
+    vfs.pointee.xSleep = { _, microseconds in
+        baseVFS?.pointee.xSleep?(baseVFS, microseconds) ?? 0
     }
-    layer.pointee.xCurrentTime = { _, out in
-        below?.pointee.xCurrentTime?(below, out) ?? SQLITE_ERROR
+    vfs.pointee.xCurrentTime = { _, out in
+        baseVFS?.pointee.xCurrentTime?(baseVFS, out) ?? SQLITE_ERROR
     }
-    layer.pointee.xCurrentTimeInt64 = { _, out in
-        below?.pointee.xCurrentTimeInt64?(below, out) ?? SQLITE_ERROR
+    vfs.pointee.xCurrentTimeInt64 = { _, out in
+        baseVFS?.pointee.xCurrentTimeInt64?(baseVFS, out) ?? SQLITE_ERROR
     }
-    layer.pointee.xGetLastError = { _, count, out in
-        below?.pointee.xGetLastError?(below, count, out) ?? 0
+    vfs.pointee.xGetLastError = { _, count, out in
+        baseVFS?.pointee.xGetLastError?(baseVFS, count, out) ?? 0
     }
 }
 
@@ -195,30 +195,30 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.sync(flags: flags) ?? SQLITE_IOERR
     }
     methods.pointee.xFileSize = { file, size in
-        handle(file)?.below { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
+        handle(file)?.forward { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
     }
     methods.pointee.xFileControl = { file, code, argument in
-        handle(file)?.below { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
+        handle(file)?.forward { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
     }
     methods.pointee.xSectorSize = { file in
-        handle(file)?.below { $0.xSectorSize?($1) } ?? Int32(PageSum.pageByteCount)
+        handle(file)?.forward { $0.xSectorSize?($1) } ?? Int32(PageChecksum.pageByteCount)
     }
     methods.pointee.xDeviceCharacteristics = { file in
         guard let handle = handle(file) else { return 0 }
         if handle.isImmutable { return SQLITE_IOCAP_IMMUTABLE }
-        return handle.below { $0.xDeviceCharacteristics?($1) } ?? 0
+        return handle.forward { $0.xDeviceCharacteristics?($1) } ?? 0
     }
 }
 
 private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>) {
     methods.pointee.xLock = { file, level in
-        handle(file)?.below { $0.xLock?($1, level) } ?? SQLITE_IOERR
+        handle(file)?.forward { $0.xLock?($1, level) } ?? SQLITE_IOERR
     }
     methods.pointee.xUnlock = { file, level in
-        handle(file)?.below { $0.xUnlock?($1, level) } ?? SQLITE_IOERR
+        handle(file)?.forward { $0.xUnlock?($1, level) } ?? SQLITE_IOERR
     }
     methods.pointee.xCheckReservedLock = { file, out in
-        handle(file)?.below { $0.xCheckReservedLock?($1, out) } ?? SQLITE_IOERR
+        handle(file)?.forward { $0.xCheckReservedLock?($1, out) } ?? SQLITE_IOERR
     }
     methods.pointee.xShmMap = { file, index, size, extends, out in
         guard let handle = handle(file) else { return SQLITE_IOERR }
@@ -226,24 +226,24 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
             out?.pointee = handle.index.region(Int(index), size: Int(size))
             return SQLITE_OK
         }
-        let code: Int32? = handle.below { $0.xShmMap?($1, index, size, extends, out) }
+        let code: Int32? = handle.forward { $0.xShmMap?($1, index, size, extends, out) }
         if index == 0, code == SQLITE_OK { handle.index.header = UnsafeRawPointer(out?.pointee) }
         return code ?? SQLITE_IOERR
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let handle = handle(file) else { return SQLITE_IOERR }
         return handle.index.lock(offset..<offset + count, flags: flags) {
-            handle.below { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
+            handle.forward { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
         }
     }
     methods.pointee.xShmBarrier = { file in
-        _ = handle(file)?.below { methods, inner in
+        _ = handle(file)?.forward { methods, inner in
             methods.xShmBarrier?(inner)
             return SQLITE_OK
         }
     }
     methods.pointee.xShmUnmap = { file, deletes in
         handle(file)?.index.unmap()
-        return handle(file)?.below { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
+        return handle(file)?.forward { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
     }
 }

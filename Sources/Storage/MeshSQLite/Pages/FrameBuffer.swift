@@ -10,7 +10,7 @@ struct FrameBuffer {
     typealias Output = (UnsafeRawBufferPointer, Int64) -> Int32
 
     /// SQLite's Unix layer accepts less than 128 KiB in one write.
-    private static let byteCountMax: Int = 16 * LogFrames.frameByteCount
+    private static let byteCountMax: Int = 16 * WALFrames.frameByteCount
 
     private var bytes: [UInt8] = []
     private var start: Int64 = 0
@@ -25,15 +25,15 @@ struct FrameBuffer {
     mutating func write(
         _ source: UnsafeRawBufferPointer, at offset: Int64, to output: Output
     ) -> Int32 {
-        let awaitsPage: Bool = !bytes.count.isMultiple(of: LogFrames.frameByteCount)
-        if awaitsPage, offset == end, source.count == PageSum.pageByteCount {
+        let awaitsPage: Bool = !bytes.count.isMultiple(of: WALFrames.frameByteCount)
+        if awaitsPage, offset == end, source.count == PageChecksum.pageByteCount {
             bytes.append(contentsOf: source)
             let isDue: Bool = isCommitting || end > writtenEnd || bytes.count >= Self.byteCountMax
             return isDue ? flush(to: output) : SQLITE_OK
         }
         let beginsFrame: Bool =
-            !isCommitting && source.count == LogFrames.frameHeaderByteCount
-            && LogFrames.isFrameStart(offset)
+            !isCommitting && source.count == WALFrames.frameHeaderByteCount
+            && WALFrames.isFrameStart(offset)
         if !beginsFrame || awaitsPage || offset != end {
             let code: Int32 = flush(to: output)
             if code != SQLITE_OK { return code }

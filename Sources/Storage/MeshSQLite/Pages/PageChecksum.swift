@@ -4,7 +4,7 @@
 ///
 /// It detects corruption and misdirected I/O, but not tampering. Four independent lanes keep the
 /// cost of a page to a fraction of a microsecond.
-enum PageSum {
+enum PageChecksum {
     /// All our databases have this page size.
     static let pageByteCount = 4096
     /// The size of the checksum, which SQLite reserves at the end of each page.
@@ -18,34 +18,34 @@ enum PageSum {
     /// Computes a page's checksum. Pages are numbered from 1.
     static func of(_ page: UnsafeRawBufferPointer, number: Int64) -> UInt64 {
         precondition(page.count == pageByteCount, "a checksum covers a whole page")
-        func word(_ place: Int) -> UInt64 {
-            UInt64(littleEndian: page.loadUnaligned(fromByteOffset: place, as: UInt64.self))
+        func word(_ position: Int) -> UInt64 {
+            UInt64(littleEndian: page.loadUnaligned(fromByteOffset: position, as: UInt64.self))
         }
         var (first, second, third) = seeds
         var fourth = UInt64(bitPattern: number)
-        var place = 0
-        while place + 32 <= offset {
-            first = mixed(first, word(place))
-            second = mixed(second, word(place + 8))
-            third = mixed(third, word(place + 16))
-            fourth = mixed(fourth, word(place + 24))
-            place += 32
+        var position = 0
+        while position + 32 <= offset {
+            first = mixed(first, word(position))
+            second = mixed(second, word(position + 8))
+            third = mixed(third, word(position + 16))
+            fourth = mixed(fourth, word(position + 24))
+            position += 32
         }
-        var sum = mixed(mixed(mixed(first, second), third), fourth)
-        while place < offset {
-            sum = mixed(sum, word(place))
-            place += 8
+        var checksum = mixed(mixed(mixed(first, second), third), fourth)
+        while position < offset {
+            checksum = mixed(checksum, word(position))
+            position += 8
         }
-        return sum
+        return checksum
     }
 
-    static func carried(by page: UnsafeRawBufferPointer) -> UInt64 {
+    static func stored(in page: UnsafeRawBufferPointer) -> UInt64 {
         UInt64(littleEndian: page.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
     static func matches(_ page: [UInt8], number: Int) -> Bool {
-        page.withUnsafeBytes { carried(by: $0) == of($0, number: Int64(number)) }
-            || PageGap.hasInterimSum(page, number: number)
+        page.withUnsafeBytes { stored(in: $0) == of($0, number: Int64(number)) }
+            || PageGap.hasInterimChecksum(page, number: number)
     }
 
     /// Corrects a single flipped bit; nil if the page has other corruption.
@@ -58,15 +58,15 @@ enum PageSum {
                 UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self))
             }
         }
-        let (laneWords, sumWord) = (offset / 32 * 4, offset / 8)
+        let (laneWords, checksumWord) = (offset / 32 * 4, offset / 8)
         let starts = [seeds.0, seeds.1, seeds.2, UInt64(number)]
         let lanes = (0..<4).map { stride(from: $0, to: laneWords, by: 4).map { words[$0] } }
         let ends = zip(starts, lanes).map { $1.reduce($0, mixed) }
-        let tail = Array(ends[1...] + words[laneWords..<sumWord])
-        let tailErrors = errors(in: tail, from: ends[0], to: words[sumWord])
+        let tail = Array(ends[1...] + words[laneWords..<checksumWord])
+        let tailErrors = errors(in: tail, from: ends[0], to: words[checksumWord])
         var flips = [UInt64](repeating: 0, count: laneWords)
         flips += tailErrors[3...]
-        flips.append(tail.reduce(ends[0], mixed) ^ words[sumWord])
+        flips.append(tail.reduce(ends[0], mixed) ^ words[checksumWord])
         for lane in 0..<4 {
             // The first two lanes enter the same step.
             let end = ends[lane] ^ tailErrors[max(0, lane - 1)]

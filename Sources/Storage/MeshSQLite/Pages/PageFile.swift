@@ -7,9 +7,9 @@ internal import MeshStore
 final class PageFile {
     enum Kind {
         /// A database file, whose page checksums are written and verified.
-        case pages(PageWatch)
+        case pages(PageMonitor)
         /// A write-ahead log, whose frame checksums are verified.
-        case log(LogFrames)
+        case log(WALFrames)
         case other
     }
 
@@ -30,26 +30,26 @@ final class PageFile {
         self.memory = memory
         self.kind = kind
         switch kind {
-        case .pages(let watch):
-            calls = watch.calls
-            if case .readOnly(let hasLog) = watch.medium {
+        case .pages(let monitor):
+            calls = monitor.calls
+            if case .readOnly(let hasLog) = monitor.medium {
                 (index, isImmutable) = (WALIndex(.unshared), !hasLog)
             } else {
                 (index, isImmutable) = (WALIndex(isReadOnly ? .sharedReadOnly : .shared), false)
             }
         case .log(let frames):
-            (calls, index, isImmutable) = (frames.watch.calls, WALIndex(.shared), false)
+            (calls, index, isImmutable) = (frames.monitor.calls, WALIndex(.shared), false)
         case .other: (calls, index, isImmutable) = (nil, WALIndex(.shared), false)
         }
     }
 
     func close() -> Int32 {
-        let code = below { $0.xClose?($1) } ?? SQLITE_OK
+        let code = forward { $0.xClose?($1) } ?? SQLITE_OK
         memory.deallocate()
         return code
     }
 
-    func below(
+    func forward(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32? {
         inner.pointee.pMethods.flatMap { call($0.pointee, inner) }
@@ -58,27 +58,29 @@ final class PageFile {
     func read(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
         // SQLite 3.45 and later read overflow pages in parts, bypassing their page cache. The
         // header on page 1 is exempt because it is read without a lock.
-        if case .pages = kind, target.count < PageSum.pageByteCount, Self.number(offset) > 1 {
+        if case .pages = kind, target.count < PageChecksum.pageByteCount, Self.number(offset) > 1 {
             return readPart(target, offset)
         }
-        guard target.count == PageSum.pageByteCount else { return rawRead(target, offset) }
+        guard target.count == PageChecksum.pageByteCount else { return rawRead(target, offset) }
         if case .log(let frames) = kind { return frames.readPage(target, at: offset, from: self) }
         let code = rawRead(target, offset)
         let page = UnsafeRawBufferPointer(target)
-        guard code == SQLITE_OK, case .pages(let watch) = kind, !Self.isIntact(page, at: offset)
+        guard code == SQLITE_OK, case .pages(let monitor) = kind, !Self.isIntact(page, at: offset)
         else { return code }
-        let wasTorn = watch.retryingBetweenRewrites {
+        let wasTorn = monitor.retryingBetweenRewrites {
             rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
         }
         if wasTorn { return SQLITE_OK }
-        watch.noteFailure()
+        monitor.noteFailure()
         return SQLITE_CORRUPT
     }
 
     private func readPart(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
-        let start = Int(offset) % PageSum.pageByteCount
-        guard start + target.count <= PageSum.pageByteCount else { return rawRead(target, offset) }
-        var page = [UInt8](repeating: 0, count: PageSum.pageByteCount)
+        let start = Int(offset) % PageChecksum.pageByteCount
+        guard start + target.count <= PageChecksum.pageByteCount else {
+            return rawRead(target, offset)
+        }
+        var page = [UInt8](repeating: 0, count: PageChecksum.pageByteCount)
         let code = page.withUnsafeMutableBytes { read($0, offset - Int64(start)) }
         target.copyBytes(from: page[start..<start + target.count])
         return code
@@ -87,20 +89,20 @@ final class PageFile {
     func write(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
         willChange(Int(offset)..<Int(offset) + source.count)
         switch kind {
-        case .pages(let watch) where watch.isFenced: return SQLITE_IOERR
-        case .log(let frames) where frames.watch.isFenced: return SQLITE_IOERR
-        case .pages where source.count == PageSum.pageByteCount:
+        case .pages(let monitor) where monitor.isFenced: return SQLITE_IOERR
+        case .log(let frames) where frames.monitor.isFenced: return SQLITE_IOERR
+        case .pages where source.count == PageChecksum.pageByteCount:
             var page = [UInt8](source)
             return page.withUnsafeMutableBytes { page in
                 let number = Self.number(offset)
-                let sum = PageSum.of(UnsafeRawBufferPointer(page), number: number)
+                let checksum = PageChecksum.of(UnsafeRawBufferPointer(page), number: number)
                 page.storeBytes(
-                    of: sum.littleEndian, toByteOffset: PageSum.offset, as: UInt64.self)
+                    of: checksum.littleEndian, toByteOffset: PageChecksum.offset, as: UInt64.self)
                 return rawWrite(UnsafeRawBufferPointer(page), offset)
             }
         case .log(let frames):
             let code = frames.buffer.write(source, at: offset) { rawWrite($0, $1) }
-            if code == SQLITE_OK { frames.note(source.count, at: offset) }
+            if code == SQLITE_OK { frames.didWrite(source.count, at: offset) }
             return code
         case .pages, .other: return rawWrite(source, offset)
         }
@@ -121,7 +123,7 @@ final class PageFile {
     private func flush(_ range: Range<Int64> = 0..<Int64.max) -> Int32 {
         guard case .log(let frames) = kind else { return SQLITE_OK }
         return frames.buffer.flush(range) {
-            frames.watch.isFenced ? SQLITE_IOERR : rawWrite($0, $1)
+            frames.monitor.isFenced ? SQLITE_IOERR : rawWrite($0, $1)
         }
     }
 
@@ -129,17 +131,18 @@ final class PageFile {
     private func writing(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32 {
-        guard let calls else { return below(call) ?? SQLITE_IOERR }
-        return calls.writing { below(call) } ?? SQLITE_IOERR
+        guard let calls else { return forward(call) ?? SQLITE_IOERR }
+        return calls.writing { forward(call) } ?? SQLITE_IOERR
     }
 
     private func willChange(_ bytes: Range<Int>) {
-        if case .pages(let watch) = kind { watch.snapshots.preserve(bytes) }
+        if case .pages(let monitor) = kind { monitor.snapshots.preserve(bytes) }
     }
 
     func rawRead(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
         func call() -> Int32 {
-            below { $0.xRead?($1, target.baseAddress, Int32(target.count), offset) } ?? SQLITE_IOERR
+            forward { $0.xRead?($1, target.baseAddress, Int32(target.count), offset) }
+                ?? SQLITE_IOERR
         }
         let code: Int32 = flush(offset..<offset + Int64(target.count))
         if code != SQLITE_OK { return code }
@@ -151,13 +154,13 @@ final class PageFile {
     }
 
     private static func number(_ offset: Int64) -> Int64 {
-        offset / Int64(PageSum.pageByteCount) + 1
+        offset / Int64(PageChecksum.pageByteCount) + 1
     }
 
     private static func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
         // A page that SQLite skipped while the file grew was never written, and is all zeros.
-        PageSum.carried(by: page) == PageSum.of(page, number: number(offset))
+        PageChecksum.stored(in: page) == PageChecksum.of(page, number: number(offset))
             || page.allSatisfy { $0 == 0 }
-            || PageGap.hasInterimSum(Array(page), number: Int(number(offset)))
+            || PageGap.hasInterimChecksum(Array(page), number: Int(number(offset)))
     }
 }

@@ -4,7 +4,7 @@ internal import MeshStore
 internal import Synchronization
 
 /// The state of `ChecksumVFS` for one database, which all of its connections share.
-final class PageWatch: Sendable {
+final class PageMonitor: Sendable {
     /// Whether the files can change.
     enum Medium {
         case writable
@@ -19,7 +19,7 @@ final class PageWatch: Sendable {
     }
 
     private struct Entry {
-        weak var watch: PageWatch?
+        weak var monitor: PageMonitor?
     }
 
     private static let all = Mutex<[String: Entry]>([:])
@@ -36,22 +36,22 @@ final class PageWatch: Sendable {
 
     deinit {
         Self.all.withLock { all in
-            if all[path]?.watch == nil { all[path] = nil }
+            if all[path]?.monitor == nil { all[path] = nil }
         }
     }
 
     /// Returns or creates the monitor for a full path. It applies to later connections.
-    static func watching(_ path: String) -> PageWatch {
+    static func register(_ path: String) -> PageMonitor {
         all.withLock { all in
-            if let watch = all[path]?.watch { return watch }
-            let watch = PageWatch(path)
-            all[path] = Entry(watch: watch)
-            return watch
+            if let monitor = all[path]?.monitor { return monitor }
+            let monitor = PageMonitor(path)
+            all[path] = Entry(monitor: monitor)
+            return monitor
         }
     }
 
     /// Returns nil for a file that no store uses.
-    static func ofFile(_ path: String) -> PageWatch? { all.withLock { $0[path]?.watch } }
+    static func find(_ path: String) -> PageMonitor? { all.withLock { $0[path]?.monitor } }
 
     /// How many page reads have failed their checksum.
     var failureCount: Int { state.withLock { $0.failureCount } }

@@ -8,12 +8,12 @@ enum PointerMap {
     }
 
     /// SQLite never uses the page that holds its lock bytes.
-    private static let lockPage = (1 << 30) / PageSum.pageByteCount + 1
+    private static let lockPage = (1 << 30) / PageChecksum.pageByteCount + 1
     private static let entrySize = 5
 
     /// The number of the map page that covers a page.
     static func page(for number: Int) -> Int {
-        let span = PageSum.offset / entrySize + 1
+        let span = PageChecksum.offset / entrySize + 1
         let page = max(0, number - 2) / span * span + 2
         return page == lockPage ? page + 1 : page
     }

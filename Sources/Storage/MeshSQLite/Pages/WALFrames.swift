@@ -8,32 +8,32 @@ internal import CSQLite
 /// get a valid page checksum at the next checkpoint, so every read verifies its frame first.
 ///
 /// Source: sqlite.org, "Database File Format", §4.1–4.3 (frames, checksums).
-final class LogFrames {
+final class WALFrames {
     private static let headerByteCount = 32
     static let frameHeaderByteCount = 24
-    static let frameByteCount = frameHeaderByteCount + PageSum.pageByteCount
+    static let frameByteCount = frameHeaderByteCount + PageChecksum.pageByteCount
 
-    let watch: PageWatch
+    let monitor: PageMonitor
     var buffer = FrameBuffer()
     private weak var index: WALIndex?
     /// The offset of the frame header that was just written, or -1.
     private var lastHeader: Int64 = -1
     /// Offsets of frames that the open transaction has overwritten. They get checksums at commit.
-    private var isWithoutSum: Set<Int64> = []
+    private var pendingChecksums: Set<Int64> = []
 
-    init(_ watch: PageWatch, index: WALIndex?) {
-        self.watch = watch
+    init(_ monitor: PageMonitor, index: WALIndex?) {
+        self.monitor = monitor
         self.index = index
     }
 
-    func note(_ count: Int, at offset: Int64) {
+    func didWrite(_ count: Int, at offset: Int64) {
         switch count {
         case Self.frameHeaderByteCount:
             lastHeader = offset
-            isWithoutSum.remove(offset)
-        case PageSum.pageByteCount:
+            pendingChecksums.remove(offset)
+        case PageChecksum.pageByteCount:
             let header = offset - Int64(Self.frameHeaderByteCount)
-            if header != lastHeader { isWithoutSum.insert(header) }
+            if header != lastHeader { pendingChecksums.insert(header) }
             lastHeader = -1
         default: break
         }
@@ -51,10 +51,10 @@ final class LogFrames {
         _ target: UnsafeMutableRawBufferPointer, at offset: Int64, from file: PageFile
     ) -> Int32 {
         let header: Int64 = offset - Int64(Self.frameHeaderByteCount)
-        guard Self.isFrameStart(header), !isWithoutSum.contains(header) else {
+        guard Self.isFrameStart(header), !pendingChecksums.contains(header) else {
             return file.rawRead(target, offset)
         }
-        let lead: Int = header == Self.headerByteCount ? 8 : 8 + PageSum.pageByteCount
+        let lead: Int = header == Self.headerByteCount ? 8 : 8 + PageChecksum.pageByteCount
         let count: Int = lead + Self.frameByteCount
         return withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { memory in
             let code: Int32 = file.rawRead(memory, header - Int64(lead))
@@ -63,7 +63,7 @@ final class LogFrames {
             let previous = Self.checksum(in: UnsafeRawBufferPointer(memory), at: 0)
             if code != SQLITE_OK { return code }
             if Self.isIntact(frame, after: previous), !isStale(frame, at: header) { return code }
-            watch.noteFailure()
+            monitor.noteFailure()
             return SQLITE_CORRUPT
         }
     }
@@ -82,17 +82,19 @@ final class LogFrames {
     private static func isIntact(
         _ frame: UnsafeRawBufferPointer, after previous: (UInt32, UInt32)
     ) -> Bool {
-        func matches(isBig: Bool) -> Bool {
-            var sum: (UInt32, UInt32) = previous
-            add(UnsafeRawBufferPointer(rebasing: frame[..<8]), to: &sum, isBig: isBig)
-            add(page(of: frame), to: &sum, isBig: isBig)
-            return sum == checksum(in: frame, at: 16)
+        func matches(isBigEndian: Bool) -> Bool {
+            var computed: (UInt32, UInt32) = previous
+            add(
+                UnsafeRawBufferPointer(rebasing: frame[..<8]), to: &computed,
+                isBigEndian: isBigEndian)
+            add(page(of: frame), to: &computed, isBigEndian: isBigEndian)
+            return computed == checksum(in: frame, at: 16)
         }
         guard frame.loadUnaligned(as: UInt32.self) != 0 else { return false }
         // SQLite leaves the salt and the checksum zero while an earlier checksum is pending.
         if frame[8..<frameHeaderByteCount].allSatisfy({ $0 == 0 }) { return true }
         // The words have the byte order of the machine that began the log.
-        return matches(isBig: false) || matches(isBig: true)
+        return matches(isBigEndian: false) || matches(isBigEndian: true)
     }
 
     private static func page(of frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
@@ -108,13 +110,16 @@ final class LogFrames {
 
     /// Continues SQLite's log checksum over `bytes`.
     static func add(
-        _ bytes: UnsafeRawBufferPointer, to sum: inout (UInt32, UInt32), isBig: Bool
+        _ bytes: UnsafeRawBufferPointer, to checksum: inout (UInt32, UInt32), isBigEndian: Bool
     ) {
-        for place in stride(from: 0, through: bytes.count - 8, by: 8) {
-            let first = bytes.loadUnaligned(fromByteOffset: place, as: UInt32.self)
-            let second = bytes.loadUnaligned(fromByteOffset: place + 4, as: UInt32.self)
-            sum.0 &+= (isBig ? UInt32(bigEndian: first) : UInt32(littleEndian: first)) &+ sum.1
-            sum.1 &+= (isBig ? UInt32(bigEndian: second) : UInt32(littleEndian: second)) &+ sum.0
+        for offset in stride(from: 0, through: bytes.count - 8, by: 8) {
+            let first = bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+            let second = bytes.loadUnaligned(fromByteOffset: offset + 4, as: UInt32.self)
+            checksum.0 &+=
+                (isBigEndian ? UInt32(bigEndian: first) : UInt32(littleEndian: first)) &+ checksum.1
+            checksum.1 &+=
+                (isBigEndian ? UInt32(bigEndian: second) : UInt32(littleEndian: second))
+                &+ checksum.0
         }
     }
 }

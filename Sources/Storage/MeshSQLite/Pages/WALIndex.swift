@@ -28,7 +28,7 @@ final class WALIndex {
     /// The first region of the shared mapping, while it is mapped.
     var header: UnsafeRawPointer?
     /// The same connection's log, which must learn when the write lock is released.
-    var log: LogFrames?
+    var log: WALFrames?
     /// Recovery holds the checkpoint lock too.
     private var isCheckpointing: Bool = false
     private var regions: [UnsafeMutableRawPointer] = []
@@ -48,14 +48,14 @@ final class WALIndex {
     }
 
     /// Implements `xShmLock`. `forward` passes the call to the underlying VFS.
-    func lock(_ locks: Range<Int32>, flags: Int32, below: () -> Int32) -> Int32 {
+    func lock(_ locks: Range<Int32>, flags: Int32, forward: () -> Int32) -> Int32 {
         if mode == .unshared { return SQLITE_OK }
         let isExclusive: Bool = flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE
         if isExclusive, !mayLockExclusively(locks) { return SQLITE_BUSY }
         if locks.contains(Self.writeLock), flags & SQLITE_SHM_UNLOCK != 0 {
             log?.buffer.endTransaction()
         }
-        let code: Int32 = below()
+        let code: Int32 = forward()
         if code == SQLITE_OK, locks.contains(Self.checkpointLock) { isCheckpointing = isExclusive }
         return code
     }

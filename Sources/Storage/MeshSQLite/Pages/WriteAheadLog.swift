@@ -17,7 +17,7 @@ struct WriteAheadLog {
 
     private static let headerSize = 32
     private static let frameHeaderSize = 24
-    private static let frameSize = frameHeaderSize + PageSum.pageByteCount
+    private static let frameSize = frameHeaderSize + PageChecksum.pageByteCount
 
     private let file: any RawFile
     private let isBigEndian: Bool
@@ -32,10 +32,12 @@ struct WriteAheadLog {
         guard let file = try disk.open(path + "-wal") else { return nil }
         self.file = file
         let header = try file.read(Self.headerSize, at: 0)
-        var sum: (UInt32, UInt32) = (0, 0)
+        var checksum: (UInt32, UInt32) = (0, 0)
         let claimsBigEndian = header[3] & 1 == 1
-        header[..<24].withUnsafeBytes { LogFrames.add($0, to: &sum, isBig: claimsBigEndian) }
-        isHeaderIntact = header[0] != 0 && sum == Self.checksum(in: header, at: 24)
+        header[..<24].withUnsafeBytes {
+            WALFrames.add($0, to: &checksum, isBigEndian: claimsBigEndian)
+        }
+        isHeaderIntact = header[0] != 0 && checksum == Self.checksum(in: header, at: 24)
         isBigEndian = isHeaderIntact ? claimsBigEndian : 1.bigEndian == 1
         salt = isHeaderIntact ? Array(header[16..<24]) : []
         for index in 0..<max(0, (file.size - Self.headerSize) / Self.frameSize) {
@@ -55,7 +57,7 @@ struct WriteAheadLog {
 
     func content(of frame: Frame) throws(StoreError) -> [UInt8] {
         try file.read(
-            PageSum.pageByteCount, at: Self.offset(of: frame.index) + Self.frameHeaderSize)
+            PageChecksum.pageByteCount, at: Self.offset(of: frame.index) + Self.frameHeaderSize)
     }
 
     func isIntact(_ frame: Frame) throws(StoreError) -> Bool {
@@ -72,7 +74,7 @@ struct WriteAheadLog {
             value.nonzeroBitCount == 1 || (0 &- value).nonzeroBitCount == 1
         }
         var (first, second) = try checksumError(of: frame)
-        for _ in 0...PageSum.pageByteCount / 8 {
+        for _ in 0...PageChecksum.pageByteCount / 8 {
             second &-= first
             if second == 0 && isOneBit(first) || first == 0 && isOneBit(second) { return true }
             first &-= second
@@ -83,13 +85,13 @@ struct WriteAheadLog {
     /// The computed checksum minus the stored one.
     private func checksumError(of frame: Frame) throws(StoreError) -> (UInt32, UInt32) {
         let previous = frame.index == 0 ? 24 : Self.offset(of: frame.index - 1) + 16
-        var sum = Self.checksum(in: try file.read(8, at: previous), at: 0)
+        var checksum = Self.checksum(in: try file.read(8, at: previous), at: 0)
         let bytes = try file.read(Self.frameSize, at: Self.offset(of: frame.index))
         for part in [bytes[..<8], bytes[Self.frameHeaderSize...]] {
-            part.withUnsafeBytes { LogFrames.add($0, to: &sum, isBig: isBigEndian) }
+            part.withUnsafeBytes { WALFrames.add($0, to: &checksum, isBigEndian: isBigEndian) }
         }
         let stored = Self.checksum(in: bytes, at: 16)
-        return (sum.0 &- stored.0, sum.1 &- stored.1)
+        return (checksum.0 &- stored.0, checksum.1 &- stored.1)
     }
 
     private static func offset(of index: Int) -> Int { headerSize + index * frameSize }

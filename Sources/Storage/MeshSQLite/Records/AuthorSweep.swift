@@ -39,7 +39,7 @@ struct AuthorSweep {
             let authors = candidates.prefix(authorsPerStep)
             candidates = candidates.dropFirst(authors.count)
             _ = try records.housekeep { changes, db in
-                changes.caches.forgetAuthors()
+                changes.caches.invalidateAuthors()
                 for id in authors { try db.run(Self.deletion, .int(id)) }
                 return true
             }

@@ -16,7 +16,7 @@ struct Ballast {
     let path: String
 
     /// Grows the file to `byteCount`, or as far as the disk allows.
-    func keep() {
+    func reserve() {
         let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { return }
         defer { close(file) }
@@ -27,7 +27,7 @@ struct Ballast {
     }
 
     /// Returns false if there is nothing left to release.
-    private func dropPiece() -> Bool {
+    private func releasePiece() -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_size > 0
             && truncate(path, max(0, status.st_size - Self.pieceByteCount)) == 0
@@ -43,7 +43,7 @@ struct Ballast {
                 case .database(let code, _): code == SQLITE_IOERR | 19 << 8
                 default: false
                 }
-            guard isFull, dropPiece() else { throw error }
+            guard isFull, releasePiece() else { throw error }
             return try opening(open)
         }
     }

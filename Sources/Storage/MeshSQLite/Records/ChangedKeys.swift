@@ -21,7 +21,7 @@ struct ChangedKeys {
     init(isEnabled: Bool) { self.isEnabled = isEnabled }
 
     /// Call after a rollback.
-    mutating func forget() { self = ChangedKeys(isEnabled: isEnabled) }
+    mutating func invalidate() { self = ChangedKeys(isEnabled: isEnabled) }
 
     mutating func note(_ event: Event, key: [UInt8], in scope: Int64, _ db: Database) throws {
         guard isEnabled else { return }

@@ -24,21 +24,23 @@ struct CheckpointSchedule {
 
     private var idleRounds: Int = 0
     private var waitingRounds: Int = 0
-    private var owesSpace: Bool = false
+    private var isShrinkPending: Bool = false
     private var lastFrameCount: Int = 0
 
     /// A checkpoint that fails stays due.
-    mutating func next(after round: Round) -> LogCheckpoint? {
+    mutating func next(after round: Round) -> WALCheckpoint? {
         // A recycled log begins with one frame that changes nothing.
         let hasCommits: Bool = round.frameCount > 1
         let hasRestarted: Bool =
             round.frameCount < exchange(&lastFrameCount, with: round.frameCount)
         idleRounds = round.isIdle ? idleRounds + 1 : 0
         waitingRounds = hasCommits && !hasRestarted ? waitingRounds + 1 : 0
-        owesSpace = round.logByteCount > 0 && (owesSpace || round.hasVacuumed)
+        isShrinkPending = round.logByteCount > 0 && (isShrinkPending || round.hasVacuumed)
         guard round.logByteCount > 0 else { return nil }
         if round.isSpaceScarce || idleRounds >= Self.idleRoundsToTruncate { return .truncate }
-        if round.isIdle, owesSpace || round.logByteCount > Self.logBytesMax { return .truncate }
+        if round.isIdle, isShrinkPending || round.logByteCount > Self.logBytesMax {
+            return .truncate
+        }
         if round.isIdle, round.frameCount >= Self.manyFrames { return .recycle }
         if hasCommits, idleRounds >= Self.idleRoundsToRecycle { return .recycle }
         return waitingRounds >= Self.waitingRoundsMax ? .recycle : nil

@@ -10,16 +10,18 @@ internal import MeshStore
 /// A write only marks its leaf in the table `dirty`. Hashes are computed in a batch when
 /// anti-entropy needs them. Until the result is persisted, readers overlay it on the stored trees.
 struct DigestRefresh {
-    struct Place: Hashable, Comparable {
+    struct NodeKey: Hashable, Comparable {
         let log: LogKey
         let level: Int
         let index: UInt64
 
-        static func < (lhs: Place, rhs: Place) -> Bool {
+        static func < (lhs: NodeKey, rhs: NodeKey) -> Bool {
             (lhs.log, lhs.level, lhs.index) < (rhs.log, rhs.level, rhs.index)
         }
 
-        func sum(_ hash: Digest) -> UInt64 { Sums.subtree(log, level, place: index, hash: hash) }
+        func checksum(_ hash: Digest) -> UInt64 {
+            Checksums.subtree(log, level, index: index, hash: hash)
+        }
     }
 
     /// The new state of a changed log. A removed log has nil in `logs`.
@@ -28,7 +30,7 @@ struct DigestRefresh {
         let root: Digest
     }
 
-    private(set) var hashes: [Place: Digest] = [:]
+    private(set) var hashes: [NodeKey: Digest] = [:]
     private(set) var logs: [LogKey: Log?] = [:]
 
     init() {}
@@ -47,10 +49,10 @@ struct DigestRefresh {
     /// Stores the computed nodes and empties the table `dirty`.
     func persist(_ db: Database) throws {
         // Primary key order writes each page once, and makes the writes deterministic.
-        for (place, hash) in hashes.sorted(by: { $0.key < $1.key }) {
+        for (node, hash) in hashes.sorted(by: { $0.key < $1.key }) {
             let key: [SQLValue] = [
-                .int(place.log.scope), .int(place.log.author), .int(Int64(place.level)),
-                .sequence(place.index),
+                .int(node.log.scope), .int(node.log.author), .int(Int64(node.level)),
+                .sequence(node.index),
             ]
             if hash == .zero {
                 try db.run(
@@ -59,7 +61,7 @@ struct DigestRefresh {
             } else {
                 try db.run(
                     "INSERT OR REPLACE INTO node VALUES(?, ?, ?, ?, ?, ?)", key[0], key[1], key[2],
-                    key[3], .fixed(hash), .bits(place.sum(hash)))
+                    key[3], .fixed(hash), .bits(node.checksum(hash)))
             }
         }
         for (log, state) in logs.sorted(by: { $0.key < $1.key }) {
@@ -71,7 +73,7 @@ struct DigestRefresh {
             }
             try db.run(
                 "INSERT OR REPLACE INTO root VALUES(?, ?, ?, ?)", .int(log.scope),
-                .int(log.author), .fixed(state.root), .bits(Sums.root(log, state.root)))
+                .int(log.author), .fixed(state.root), .bits(Checksums.root(log, state.root)))
         }
         try db.run("DELETE FROM dirty")
     }
@@ -80,7 +82,8 @@ struct DigestRefresh {
         _ db: Database, _ log: LogKey, leaves: [UInt64]
     ) throws {
         for leaf in leaves {
-            hashes[Place(log: log, level: 0, index: leaf)] = try Self.leafHash(db, log, leaf: leaf)
+            hashes[NodeKey(log: log, level: 0, index: leaf)] = try Self.leafHash(
+                db, log, leaf: leaf)
         }
         let frontier = try db.first(
             "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
@@ -100,13 +103,13 @@ struct DigestRefresh {
             }
             for parent in parents {
                 let children = try children(db, log, level: level, index: parent)
-                hashes[Place(log: log, level: level, index: parent)] =
+                hashes[NodeKey(log: log, level: level, index: parent)] =
                     DigestTree.hash(index: parent, children: children)
             }
             changed = parents
         }
         guard let frontier else { return logs[log] = .some(nil) }
-        let top = Place(log: log, level: height, index: 0)
+        let top = NodeKey(log: log, level: height, index: 0)
         let root = try hashes[top] ?? stored(db, top) ?? .zero
         logs[log] = Log(frontier: frontier, root: root)
     }
@@ -152,17 +155,17 @@ struct DigestRefresh {
             }
             return true
         }
-        var doubted: Set<UInt8> = []
+        var holes: Set<UInt8> = []
         try db.each(
             """
             SELECT sequence FROM damage WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ?
             """, list: range
         ) { row in
-            if let offset = offset(row.sequence(0)) { doubted.insert(offset) }
+            if let offset = offset(row.sequence(0)) { holes.insert(offset) }
             return true
         }
-        return doubted.isEmpty ? records : records.filter { !doubted.contains($0.offset) }
+        return holes.isEmpty ? records : records.filter { !holes.contains($0.offset) }
     }
 
     /// The hashes of a node's children. Recomputed ones take precedence over stored ones.
@@ -171,7 +174,7 @@ struct DigestRefresh {
     ) throws -> [Digest] {
         let first = index * DigestTree.fanOut
         var children = [Digest](repeating: .zero, count: Int(DigestTree.fanOut))
-        var rotten: [Place] = []
+        var corrupt: [NodeKey] = []
         try db.each(
             """
             SELECT place, hash, sum FROM node WHERE scope = ? AND author = ? AND level = ?
@@ -182,39 +185,39 @@ struct DigestRefresh {
                 .sequence(first + DigestTree.fanOut - 1),
             ]
         ) { row in
-            let place = Place(log: log, level: level - 1, index: row.sequence(0))
+            let node = NodeKey(log: log, level: level - 1, index: row.sequence(0))
             let hash = row.fixed(1) ?? Digest.zero
-            guard place.index >= first, place.index - first < DigestTree.fanOut else { return true }
-            children[Int(place.index - first)] = hash
-            if place.sum(hash) != row.bits(2) { rotten.append(place) }
+            guard node.index >= first, node.index - first < DigestTree.fanOut else { return true }
+            children[Int(node.index - first)] = hash
+            if node.checksum(hash) != row.bits(2) { corrupt.append(node) }
             return true
         }
-        for place in rotten { children[Int(place.index - first)] = try computed(db, place) }
+        for node in corrupt { children[Int(node.index - first)] = try computed(db, node) }
         if hashes.isEmpty { return children }
         for offset in children.indices {
-            let place = Place(log: log, level: level - 1, index: first + UInt64(offset))
-            if let hash = hashes[place] { children[offset] = hash }
+            let node = NodeKey(log: log, level: level - 1, index: first + UInt64(offset))
+            if let hash = hashes[node] { children[offset] = hash }
         }
         return children
     }
 
-    private func stored(_ db: Database, _ place: Place) throws -> Digest? {
+    private func stored(_ db: Database, _ node: NodeKey) throws -> Digest? {
         let row = try db.first(
             "SELECT hash, sum FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
-            .int(place.log.scope), .int(place.log.author), .int(Int64(place.level)),
-            .sequence(place.index)
+            .int(node.log.scope), .int(node.log.author), .int(Int64(node.level)),
+            .sequence(node.index)
         ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
         guard let row else { return nil }
-        return place.sum(row.hash) == row.sum ? row.hash : try computed(db, place)
+        return node.checksum(row.hash) == row.sum ? row.hash : try computed(db, node)
     }
 
     /// Recomputes a corrupt node from the level below it.
-    private func computed(_ db: Database, _ place: Place) throws -> Digest {
-        place.level == 0
-            ? try Self.leafHash(db, place.log, leaf: place.index)
+    private func computed(_ db: Database, _ node: NodeKey) throws -> Digest {
+        node.level == 0
+            ? try Self.leafHash(db, node.log, leaf: node.index)
             : DigestTree.hash(
-                index: place.index,
-                children: try children(db, place.log, level: place.level, index: place.index))
+                index: node.index,
+                children: try children(db, node.log, level: node.level, index: node.index))
     }
 }
 

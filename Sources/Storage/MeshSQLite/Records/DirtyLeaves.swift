@@ -24,10 +24,10 @@ struct DirtyLeaves {
     mutating func clear() { self = DirtyLeaves(count: 0) }
 
     /// Drops the cache after a rollback or a repair, and assumes that some leaf is dirty.
-    mutating func forget() { self = DirtyLeaves(count: max(count, 1)) }
+    mutating func invalidate() { self = DirtyLeaves(count: max(count, 1)) }
 
     mutating func trim() {
-        if marked.count > 16 * StoreLimits.cached { self = DirtyLeaves(count: count) }
+        if marked.count > 16 * StoreLimits.cacheEntries { self = DirtyLeaves(count: count) }
     }
 
     mutating func mark(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {

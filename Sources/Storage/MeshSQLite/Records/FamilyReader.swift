@@ -8,7 +8,7 @@ internal import MeshSQL
 /// Reads the logs of one node in one scope, and caches them.
 struct FamilyReader {
     let snapshot: SQLiteSnapshot
-    let name: FamilyName
+    let name: LogFamilyID
 
     private var db: Database { snapshot.db }
 
@@ -21,38 +21,39 @@ struct FamilyReader {
         LEFT JOIN batch ON batch.scope = ?1 AND batch.author = author.id AND first = 1
         WHERE log.scope = ?1 AND log.author = author.id AND node = ?2
         """
-    private static let byLives = "\(columns) FROM author CROSS JOIN log \(conditions)"
+    private static let byGenerations = "\(columns) FROM author CROSS JOIN log \(conditions)"
     private static let byLogs = "\(columns) FROM log CROSS JOIN author \(conditions)"
 
-    func read() throws -> Family {
+    func read() throws -> LogFamily {
         let caches = snapshot.caches
-        guard let scope = try caches.scopeID(db, name.scope) else { return Family([:]) }
-        if let stale = caches.families.staleLives(of: name) {
-            var changed: [Life: LogHead?] = [:]
-            for life in stale { changed[life] = .some(try head(of: life)) }
+        guard let scope = try caches.scopeID(db, name.scope) else { return LogFamily([:]) }
+        if let stale = caches.families.staleGenerations(of: name) {
+            var changed: [WriterGeneration: LogHead?] = [:]
+            for generation in stale { changed[generation] = .some(try head(of: generation)) }
             if let family = caches.families.refresh(name, with: changed) { return family }
         }
-        let family = Family(try heads(in: scope))
+        let family = LogFamily(try heads(in: scope))
         caches.families.store(family, as: name)
         return family
     }
 
-    private func heads(in scope: Int64) throws -> [Life: LogHead] {
-        var heads: [Life: LogHead] = [:]
+    private func heads(in scope: Int64) throws -> [WriterGeneration: LogHead] {
+        var heads: [WriterGeneration: LogHead] = [:]
         var irregular = Set(
             try db.rows(
                 """
                 SELECT DISTINCT life FROM evidence CROSS JOIN author
                 WHERE scope = ? AND author.id = evidence.author AND node = ?
                 """, .int(scope), .fixed(name.node)
-            ) { Life($0.bits(0)) })
+            ) { WriterGeneration($0.bits(0)) })
         try db.each(try query(in: scope), list: [.int(scope), .fixed(name.node)]) { row in
-            let life = Life(row.bits(1))
-            heads[life] = regularHead(row, of: life, LogKey(scope: scope, author: row.int(0)))
-            if heads[life] == nil { irregular.insert(life) }
+            let generation = WriterGeneration(row.bits(1))
+            heads[generation] = regularHead(
+                row, of: generation, LogKey(scope: scope, author: row.int(0)))
+            if heads[generation] == nil { irregular.insert(generation) }
             return true
         }
-        for life in irregular { heads[life] = try head(of: life) }
+        for generation in irregular { heads[generation] = try head(of: generation) }
         return heads
     }
 
@@ -66,43 +67,49 @@ struct FamilyReader {
                 SELECT 1 FROM log WHERE scope = ?1 LIMIT 1 OFFSET (SELECT count FROM lives))
             """, .int(scope), .fixed(name.node)
         ) { $0.int(0) != 0 }
-        return hasFewerLogs == true ? Self.byLogs : Self.byLives
+        return hasFewerLogs == true ? Self.byLogs : Self.byGenerations
     }
 
     /// Returns nil if the log has a hole, or if its head or its first commit is missing or corrupt.
-    private func regularHead(_ row: SQLRow, of life: Life, _ key: LogKey) -> LogHead? {
-        guard row.int(13) == 0, !row.isNull(7), Sums.isLog(key, row, from: 2) else { return nil }
+    private func regularHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
+        -> LogHead?
+    {
+        guard row.int(13) == 0, !row.isNull(7), Checksums.isIntactHead(key, row, from: 2) else {
+            return nil
+        }
         let header = row.bytes(8)
-        let sum = Sums.batch(
+        let checksum = Checksums.commit(
             key, 1, last: row.sequence(7), header: header, signature: row.bytes(9),
             proof: row.bytes(10), parity: row.bytes(11))
-        guard sum == row.bits(12), let first = try? CommitHeader(decoding: header),
-            first.log == log(of: life)
+        guard checksum == row.bits(12), let first = try? CommitHeader(decoding: header),
+            first.log == log(of: generation)
         else { return nil }
         return LogHead(
             frontier: row.sequence(2), id: row.fixed(5) ?? .zero, inherits: first.inherits)
     }
 
     /// Reads one log, and notes its corrupt rows. Nil if it has neither a head nor evidence.
-    private func head(of life: Life) throws -> LogHead? {
-        let log = log(of: life)
+    private func head(of generation: WriterGeneration) throws -> LogHead? {
+        let log = log(of: generation)
         guard let key = try snapshot.caches.key(db, log) else { return nil }
-        let shown = LogHead.Shown(try snapshot.evidence(of: log).map(\.header), in: snapshot.mesh)
+        let forkEvidence = LogHead.Evidence(
+            try snapshot.evidence(of: log).map(\.header), in: snapshot.mesh)
         guard let row = try snapshot.verifier.logRow(key, log) else {
-            return shown.map { LogHead(frontier: 0, id: .zero, inherits: [], shown: $0) }
+            return forkEvidence.map { LogHead(frontier: 0, id: .zero, inherits: [], evidence: $0) }
         }
         let first =
             row.header.first == 1
             ? row.header
             : try snapshot.verifier.commits(of: log, key, overlapping: 1...1).first?.header
         var head = LogHead(
-            frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [], shown: shown,
+            frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [],
+            evidence: forkEvidence,
             firstHole: try snapshot.logHeads.firstHole(key))
-        head.hasBeginning = first != nil
+        head.hasFirstCommit = first != nil
         return head
     }
 
-    private func log(of life: Life) -> LogName {
-        LogName(scope: name.scope, author: Author(node: name.node, life: life))
+    private func log(of generation: WriterGeneration) -> LogName {
+        LogName(scope: name.scope, author: Author(node: name.node, generation: generation))
     }
 }

@@ -33,7 +33,7 @@ struct FeedPage {
             count += 1
             if let next = try entry(row) {
                 found.append(next)
-                if case .came(_, let held, _) = next { bytes += held.record.body.count }
+                if case .added(_, let held, _) = next { bytes += held.record.body.count }
             }
             let isFull: Bool = count == limit || bytes >= StoreLimits.pageBytes
             if isFull { end = min(end, row.sequence(0)) }

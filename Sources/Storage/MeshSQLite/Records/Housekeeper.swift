@@ -51,7 +51,7 @@ final class Housekeeper: Sendable {
 
     private func checkpoint(isIdle: Bool, isScarce: Bool, hasVacuumed: Bool) throws {
         let frameCount: Int = try records.withWriter { db, _ in
-            PageLayer.databaseFile(of: db.handle)?.index.frameCount ?? 0
+            ChecksumVFS.databaseFile(of: db.handle)?.index.frameCount ?? 0
         }
         let round = CheckpointSchedule.Round(
             isIdle: isIdle, isSpaceScarce: isScarce, hasVacuumed: hasVacuumed,

@@ -36,30 +36,30 @@ final class IdempotencyTable {
     }
 
     /// Returns nil also if the entry cannot be decoded.
-    func answer(named name: String, _ db: Database) throws -> StoredAnswer? {
-        try find(name, db)?.answer
+    func entry(named name: String, _ db: Database) throws -> IdempotencyEntry? {
+        try find(name, db)?.entry
     }
 
     /// The oldest of this server's entries; nil until one has been evicted.
-    func oldestAnswer(_ db: Database) throws -> StoredAnswer? {
+    func oldestOwnEntry(_ db: Database) throws -> IdempotencyEntry? {
         try load(db)
         guard last.own > Self.limit else { return nil }
         return try db.first(
             "SELECT request, receipt FROM idempotency WHERE number > 0 ORDER BY number LIMIT 1"
-        ) { Self.answer(in: $0) }.flatMap(\.self)
+        ) { Self.entry(in: $0) }.flatMap(\.self)
     }
 
     /// Stores an entry as the newest of its kind, replacing any with the same key.
-    func store(_ answer: StoredAnswer, named name: String, _ db: Database) throws {
+    func store(_ entry: IdempotencyEntry, named name: String, _ db: Database) throws {
         let old: Int64? = try find(name, db)?.number
         if let old { try db.run("DELETE FROM idempotency WHERE number = ?", .int(old)) }
-        let isOwn: Bool = !name.utf8.starts(with: StoredAnswer.neighboursMark.utf8)
+        let isOwn: Bool = !name.utf8.starts(with: IdempotencyEntry.neighbourPrefix.utf8)
         if isOwn { last.own &+= 1 } else { last.neighbours &-= 1 }
         let number: Int64 = isOwn ? last.own : last.neighbours
         try db.run(
             "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(name),
-            .fixed(answer.request),
-            .bytes(StoredReceipts.encode(answer.receipts, trace: answer.trace)))
+            .fixed(entry.request),
+            .bytes(StoredReceipts.encode(entry.receipts, trace: entry.trace)))
         pending[name, default: (number, old)].number = number
     }
 
@@ -89,7 +89,7 @@ final class IdempotencyTable {
     func didRollBack() { (last, pending) = (committed, [:]) }
 
     private func find(_ name: String, _ db: Database) throws
-        -> (number: Int64, answer: StoredAnswer?)?
+        -> (number: Int64, entry: IdempotencyEntry?)?
     {
         try load(db)
         var numbers: [Int64] = index?.candidates(for: RowNumberIndex.hash(name)) ?? []
@@ -97,19 +97,19 @@ final class IdempotencyTable {
         // A rebuild can salvage a row beside the newer one that replaced it.
         if numbers.count > 1 { numbers.sort { $0.magnitude > $1.magnitude } }
         for number in numbers {
-            let found: StoredAnswer?? = try db.first(
+            let found: IdempotencyEntry?? = try db.first(
                 "SELECT request, receipt FROM idempotency WHERE number = ? AND name = ?",
                 .int(number), .text(name)
-            ) { row -> StoredAnswer? in Self.answer(in: row) }
+            ) { row -> IdempotencyEntry? in Self.entry(in: row) }
             if let found { return (number, found) }
         }
         return nil
     }
 
-    private static func answer(in row: SQLRow) -> StoredAnswer? {
+    private static func entry(in row: SQLRow) -> IdempotencyEntry? {
         guard let request: Digest = row.fixed(0),
             let stored = try? StoredReceipts.decode(row.bytes(1))
         else { return nil }
-        return StoredAnswer(request: request, receipts: stored.receipts, trace: stored.trace)
+        return IdempotencyEntry(request: request, receipts: stored.receipts, trace: stored.trace)
     }
 }

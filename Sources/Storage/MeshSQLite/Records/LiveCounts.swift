@@ -8,7 +8,7 @@ internal import MeshStore
 ///
 /// The counts are in the table `meta`, whose page every transaction writes anyway. If one is
 /// missing or corrupt, readers count the rows, and the next change to the scope rewrites it.
-enum Tally {
+enum LiveCounts {
     /// The net changes of one transaction, by scope.
     struct Delta {
         private var live: [Int64: Int64] = [:]
@@ -20,14 +20,14 @@ enum Tally {
         /// Saves the changed counts. Call after the records are written.
         ///
         /// - Parameter known: The counts that earlier transactions have saved.
-        mutating func save(_ db: Database, known: inout [Int64: Int64]) throws {
+        mutating func save(_ db: Database, cache: inout [Int64: Int64]) throws {
             for (scope, change) in live where change != 0 {
                 var count: Int64 =
-                    try (known[scope] ?? Tally.stored(scope, db)).map { $0 &+ change } ?? -1
-                if count < 0 { count = try Tally.counted(scope, db) }
-                try Tally.write(scope, count, db: db)
-                if known.count >= StoreLimits.cached { known = [:] }
-                known[scope] = count
+                    try (cache[scope] ?? LiveCounts.stored(scope, db)).map { $0 &+ change } ?? -1
+                if count < 0 { count = try LiveCounts.counted(scope, db) }
+                try LiveCounts.write(scope, count, db: db)
+                if cache.count >= StoreLimits.cacheEntries { cache = [:] }
+                cache[scope] = count
             }
             live = [:]
         }
@@ -38,7 +38,7 @@ enum Tally {
     }
 
     /// Whether any scope was counted.
-    static func isKept(_ db: Database) throws -> Bool {
+    static func hasCounts(_ db: Database) throws -> Bool {
         try db.first("SELECT 1 FROM meta WHERE name LIKE 'live %' LIMIT 1") { _ in true } ?? false
     }
 
@@ -48,7 +48,7 @@ enum Tally {
             "SELECT scope, count(*) FROM record WHERE gone IS NULL GROUP BY scope"
         ) { (scope: $0.int(0), live: $0.int(1)) }
         try db.run("DELETE FROM meta WHERE name LIKE 'live %'")
-        for one in counts { try write(one.scope, one.live, db: db) }
+        for entry in counts { try write(entry.scope, entry.live, db: db) }
     }
 
     /// The stored counts that are intact, by scope.

@@ -15,7 +15,7 @@ final class LogHeadReader {
     private let verifier: RowVerifier
     private let mesh: MeshID
     /// The last result of `summarisedLogs`, by scope: the log ends that summary commits list.
-    private var sealedEnds: [Int64: [Author: UInt64]] = [:]
+    private var summarisedEnds: [Int64: [Author: UInt64]] = [:]
 
     init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {
         self.db = db
@@ -30,7 +30,7 @@ final class LogHeadReader {
         }
         return LogHead(
             frontier: row.frontier, id: row.head, inherits: [],
-            shown: LogHead.Shown(try evidence(of: log).map(\.header), in: mesh),
+            evidence: LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh),
             firstHole: try firstHole(key))
     }
 
@@ -42,7 +42,7 @@ final class LogHeadReader {
         let firstHoles = Dictionary(holes, uniquingKeysWith: min)
         let withEvidence = Set(
             try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
-        let sealed = try sealedLogs(in: scope)
+        let summarised = try summarisedLogs(in: scope)
         var heads: [(log: LogName, head: LogHead)] = []
         try db.each(
             """
@@ -52,22 +52,23 @@ final class LogHeadReader {
             """, list: [.int(id)]
         ) { row in
             guard let node: NodeID = row.fixed(1) else { return true }
-            let author = Author(node: node, life: Life(row.bits(2)))
+            let author = Author(node: node, generation: WriterGeneration(row.bits(2)))
             let log = LogName(scope: scope, author: author)
             let key = LogKey(scope: id, author: row.int(0))
-            guard Sums.isLog(key, row, from: 3) else {
-                verifier.found(.head(log))
+            guard Checksums.isIntactHead(key, row, from: 3) else {
+                verifier.report(.head(log))
                 return true
             }
-            let isSpent =
-                try sealed[author] ?? 0 >= max(row.sequence(3), 1)
+            let isObsolete =
+                try summarised[author] ?? 0 >= max(row.sequence(3), 1)
                 && !SQLiteLogs.hasLiveRecords(key, db)
-            if isSpent || author.life.isSeal { return true }
-            let shown =
+            if isObsolete || author.generation.isSummary { return true }
+            let forkEvidence =
                 withEvidence.contains(row.int(0))
-                ? LogHead.Shown(try evidence(of: log).map(\.header), in: mesh) : nil
+                ? LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh) : nil
             let head = LogHead(
-                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [], shown: shown,
+                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [],
+                evidence: forkEvidence,
                 firstHole: firstHoles[row.int(0)])
             heads.append((log, head))
             return heads.count < limit
@@ -95,12 +96,12 @@ final class LogHeadReader {
         }.compactMap(\.self)
     }
 
-    func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
+    func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
-        if let known = sealedEnds[id] { return known }
-        let ends = try SQLiteLogs.seals(in: id, db).flatMap(\.inheritedEnds)
-        let sealed = Dictionary(ends.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
-        sealedEnds = [id: sealed]
-        return sealed
+        if let cached = summarisedEnds[id] { return cached }
+        let ends = try SQLiteLogs.summaries(in: id, db).flatMap(\.inheritedEnds)
+        let summarised = Dictionary(ends.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
+        summarisedEnds = [id: summarised]
+        return summarised
     }
 }

@@ -12,25 +12,25 @@ enum Meta {
             stored.count >= 8
         else { return nil }
         let value = Array(stored.dropLast(8))
-        return Array(stored.suffix(8)) == sum(name, value) ? value : nil
+        return Array(stored.suffix(8)) == checksum(name, value) ? value : nil
     }
 
     static func set(_ db: Database, _ name: String, value: [UInt8]) throws {
         try db.run(
             "INSERT OR REPLACE INTO meta VALUES(?, ?)", .text(name),
-            .bytes(value + sum(name, value)))
+            .bytes(value + checksum(name, value)))
     }
 
     static func remove(_ db: Database, _ name: String) throws {
         try db.run("DELETE FROM meta WHERE name = ?", .text(name))
     }
 
-    private static func sum(_ name: String, _ value: [UInt8]) -> [UInt8] {
-        var sum = RowSum()
-        sum.add(Array(name.utf8))
-        sum.add(value)
+    private static func checksum(_ name: String, _ value: [UInt8]) -> [UInt8] {
+        var checksum = RowChecksum()
+        checksum.add(Array(name.utf8))
+        checksum.add(value)
         var writer = WireWriter()
-        writer.u64(sum.value)
+        writer.u64(checksum.value)
         return writer.bytes
     }
 }

@@ -8,7 +8,7 @@ internal import MeshStore
 /// A checksum over a row's columns, which takes a few nanoseconds.
 ///
 /// It detects corruption of columns that no signature covers. It does not detect tampering.
-struct RowSum {
+struct RowChecksum {
     private var state: UInt64 = 0x9e37_79b9_7f4a_7c15
 
     var value: UInt64 { mix(state, 0xd6e8_feb8_6659_fd93) }
@@ -61,54 +61,54 @@ struct LogKey: Hashable, Comparable {
 }
 
 /// The columns of a record's row that its checksum covers.
-struct RecordPlace {
+struct RowMetadata {
     let log: LogKey
     let sequence: UInt64
     let id: Digest
     var merge: UInt8
     /// For a superseded record: the feed position of that event, the quota under which it is
     /// retained, and the log and sequence number of its successor.
-    var gone: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
+    var superseded: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
 
-    var sum: UInt64 {
-        var sum = RowSum()
-        sum.add(log)
-        sum.add(sequence)
-        sum.add(id)
-        sum.add(UInt64(merge))
-        if let gone {
-            sum.add(gone.number)
-            sum.add(UInt64(bitPattern: gone.undo.number))
-            sum.add(UInt64(bitPattern: gone.by.author))
-            sum.add(gone.sequence)
+    var checksum: UInt64 {
+        var checksum = RowChecksum()
+        checksum.add(log)
+        checksum.add(sequence)
+        checksum.add(id)
+        checksum.add(UInt64(merge))
+        if let superseded {
+            checksum.add(superseded.number)
+            checksum.add(UInt64(bitPattern: superseded.undo.number))
+            checksum.add(UInt64(bitPattern: superseded.by.author))
+            checksum.add(superseded.sequence)
         }
-        return sum.value
+        return checksum.value
     }
 }
 
 /// The row checksums of the tables other than `record`.
-enum Sums {
+enum Checksums {
     static func name(_ id: Int64, _ bytes: [UInt8]) -> UInt64 {
-        var sum = RowSum()
-        sum.add(UInt64(bitPattern: id))
-        sum.add(bytes)
-        return sum.value
+        var checksum = RowChecksum()
+        checksum.add(UInt64(bitPattern: id))
+        checksum.add(bytes)
+        return checksum.value
     }
 
     static func log(
         _ log: LogKey, _ frontier: UInt64, header: [UInt8], signature: [UInt8], head: Digest
     ) -> UInt64 {
-        var sum = RowSum()
-        sum.add(log)
-        sum.add(frontier)
-        sum.add(header)
-        sum.add(signature)
-        sum.add(head)
-        return sum.value
+        var checksum = RowChecksum()
+        checksum.add(log)
+        checksum.add(frontier)
+        checksum.add(header)
+        checksum.add(signature)
+        checksum.add(head)
+        return checksum.value
     }
 
     /// Verifies a row of `log`, with `frontier, header, signature, head, sum` starting at `column`.
-    static func isLog(_ key: LogKey, _ row: SQLRow, from column: Int32) -> Bool {
+    static func isIntactHead(_ key: LogKey, _ row: SQLRow, from column: Int32) -> Bool {
         log(
             key, row.sequence(column), header: row.bytes(column + 1),
             signature: row.bytes(column + 2),
@@ -116,33 +116,33 @@ enum Sums {
     }
 
     static func root(_ log: LogKey, _ root: Digest) -> UInt64 {
-        var sum = RowSum()
-        sum.add(log)
-        sum.add(root)
-        return sum.value
+        var checksum = RowChecksum()
+        checksum.add(log)
+        checksum.add(root)
+        return checksum.value
     }
 
-    static func subtree(_ log: LogKey, _ level: Int, place: UInt64, hash: Digest) -> UInt64 {
-        var sum = RowSum()
-        sum.add(log)
-        sum.add(UInt64(level))
-        sum.add(place)
-        sum.add(hash)
-        return sum.value
+    static func subtree(_ log: LogKey, _ level: Int, index: UInt64, hash: Digest) -> UInt64 {
+        var checksum = RowChecksum()
+        checksum.add(log)
+        checksum.add(UInt64(level))
+        checksum.add(index)
+        checksum.add(hash)
+        return checksum.value
     }
 
-    static func batch(
+    static func commit(
         _ log: LogKey, _ first: UInt64, last: UInt64, header: [UInt8], signature: [UInt8],
         proof: [UInt8], parity: [UInt8]
     ) -> UInt64 {
-        var sum = RowSum()
-        sum.add(log)
-        sum.add(first)
-        sum.add(last)
-        sum.add(header)
-        sum.add(signature)
-        sum.add(proof)
-        sum.add(parity)
-        return sum.value
+        var checksum = RowChecksum()
+        checksum.add(log)
+        checksum.add(first)
+        checksum.add(last)
+        checksum.add(header)
+        checksum.add(signature)
+        checksum.add(proof)
+        checksum.add(parity)
+        return checksum.value
     }
 }

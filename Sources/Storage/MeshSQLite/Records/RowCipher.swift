@@ -8,33 +8,36 @@ internal import MeshStore
 /// Encrypts the bytes of records at rest. Without a cipher, it passes them through.
 ///
 /// A row's log, sequence number, key and hash stay in plaintext, because lookups need them.
-struct RowSeal: Sendable {
-    private let seal: StorageSeal?
+struct RowCipher: Sendable {
+    private let cipher: StorageCipher?
 
-    init(_ seal: StorageSeal?) { self.seal = seal }
+    init(_ cipher: StorageCipher?) { self.cipher = cipher }
 
     /// Throws unless the database uses this encryption key. With another, every row looks corrupt.
-    func match(_ pool: DatabasePool, _ path: String) throws {
-        let known = try pool.look { try Meta.get($0, "seal") }
-        if known == seal?.name.array { return }
+    func verifyKey(_ pool: DatabasePool, _ path: String) throws {
+        let storedKeyID = try pool.read { try Meta.get($0, "seal") }
+        if storedKeyID == cipher?.keyID.array { return }
         // If the stored key ID is missing or corrupt, try to decrypt some rows.
-        let some = try pool.look {
+        let samples = try pool.read {
             try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.bytes(0) }
         }
-        guard known == nil, let seal, some.isEmpty || some.contains(where: { seal.open($0) != nil })
+        guard storedKeyID == nil, let cipher,
+            samples.isEmpty || samples.contains(where: { cipher.decrypt($0) != nil })
         else {
             throw StoreError.unusable("the records in \(path) are encrypted with a different key")
         }
-        try pool.change { try Meta.set($0, "seal", value: seal.name.array) }
+        try pool.write { try Meta.set($0, "seal", value: cipher.keyID.array) }
     }
 
-    func stored(_ bytes: [UInt8]) -> [UInt8] { seal?.seal(bytes) ?? bytes }
+    func encrypted(_ bytes: [UInt8]) -> [UInt8] { cipher?.encrypt(bytes) ?? bytes }
 
     /// Returns no bytes for a corrupt ciphertext, so that the row fails verification.
-    func opened(_ bytes: [UInt8]) -> [UInt8] {
-        guard let seal else { return bytes }
-        return seal.open(bytes) ?? []
+    func decrypted(_ bytes: [UInt8]) -> [UInt8] {
+        guard let cipher else { return bytes }
+        return cipher.decrypt(bytes) ?? []
     }
 
-    func storedByteCount(_ count: Int) -> Int { seal == nil ? count : count + StorageSeal.overhead }
+    func storedByteCount(_ count: Int) -> Int {
+        cipher == nil ? count : count + StorageCipher.overhead
+    }
 }

@@ -40,12 +40,12 @@ struct RowNumberIndex {
 
     /// - Parameter isKept: Tells which rows still exist. The others go when the table fills up.
     mutating func insert(
-        _ number: Int64, for hash: UInt32, replacing old: Int64? = nil, isKept: (Int64) -> Bool
+        _ number: Int64, for hash: UInt32, replacing old: Int64? = nil, exists: (Int64) -> Bool
     ) {
         if count * 5 >= hashes.count * 4 {
-            let kept: Int = hashes.indices.count { hashes[$0] != 0 && isKept(numbers[$0]) }
-            var resized = RowNumberIndex(count: kept)
-            for slot in hashes.indices where hashes[slot] != 0 && isKept(numbers[slot]) {
+            let remaining: Int = hashes.indices.count { hashes[$0] != 0 && exists(numbers[$0]) }
+            var resized = RowNumberIndex(count: remaining)
+            for slot in hashes.indices where hashes[slot] != 0 && exists(numbers[slot]) {
                 resized.place(numbers[slot], for: hashes[slot], replacing: nil)
             }
             self = resized

@@ -10,24 +10,24 @@ internal import MeshTrust
 
 /// Decodes the record, commit and log rows of one snapshot, and collects those that are corrupt.
 final class RowVerifier {
-    private(set) var damage: Set<Damage> = []
+    private(set) var corruptItems: Set<CorruptItem> = []
     /// The first record that a commit lists but the index does not find, apart from known holes.
-    private(set) var missed: (log: LogKey, sequence: UInt64)?
+    private(set) var firstUnindexed: (log: LogKey, sequence: UInt64)?
     private let db: Database
     private let caches: SQLiteCaches
     private let trust: TrustDirectory
-    private let seal: RowSeal
+    private let cipher: RowCipher
     private let mesh: MeshID
 
-    init(_ db: Database, caches: SQLiteCaches, trust: TrustDirectory, seal: RowSeal) {
+    init(_ db: Database, caches: SQLiteCaches, trust: TrustDirectory, cipher: RowCipher) {
         self.db = db
         self.caches = caches
         self.trust = trust
-        self.seal = seal
+        self.cipher = cipher
         mesh = trust.root.meshID
     }
 
-    func found(_ one: Damage) { damage.insert(one) }
+    func report(_ item: CorruptItem) { corruptItems.insert(item) }
 
     // MARK: Records
 
@@ -42,9 +42,9 @@ final class RowVerifier {
         let held: HeldVersion
         let bytes: [UInt8]
         /// The position at which it was superseded.
-        let gone: UInt64?
+        let supersededAt: UInt64?
 
-        var isLive: Bool { gone == nil }
+        var isLive: Bool { supersededAt == nil }
     }
 
     /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to
@@ -54,39 +54,40 @@ final class RowVerifier {
     /// that saw no value and then wrote the key would otherwise replace it on every server.
     func record(_ row: SQLRow) throws -> RecordRow? {
         let arrival = row.sequence(0)
-        let bytes = seal.opened(row.bytes(6))
+        let bytes = cipher.decrypted(row.bytes(6))
         let hash = Record.id(of: bytes, in: mesh)
-        let place = Self.place(row, id: row.fixed(5) ?? .zero)
-        let isWhole = place.sum == row.bits(12)
-        let isNamed = isWhole || Self.place(row, id: hash).sum == row.bits(12)
-        guard try isNamed || isProven(hash, place),
-            let scope = try caches.scope(db, place.log.scope),
-            let author = try caches.author(db, place.log.author),
-            let merge = try isNamed ? MergeKind(rawValue: place.merge) : signedMerge(at: place)
+        let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
+        let isIntact = metadata.checksum == row.bits(12)
+        let isHashTrusted = isIntact || Self.metadata(row, id: hash).checksum == row.bits(12)
+        guard try isHashTrusted || isProven(hash, metadata),
+            let scope = try caches.scope(db, metadata.log.scope),
+            let author = try caches.author(db, metadata.log.author),
+            let merge = try isHashTrusted
+                ? MergeKind(rawValue: metadata.merge) : signedMerge(at: metadata)
         else {
-            found(.row(arrival))
+            report(.row(arrival))
             return nil
         }
         let log = LogName(scope: scope, author: author)
-        if !isWhole { found(.record(log, place.sequence)) }
-        guard !isWhole || hash == place.id, let record = try? Record(decoding: bytes),
+        if !isIntact { report(.record(log, metadata.sequence)) }
+        guard !isIntact || hash == metadata.id, let record = try? Record(decoding: bytes),
             row.isText(4), row.bytes(4) == record.key.utf8
         else {
-            found(.record(log, place.sequence))
+            report(.record(log, metadata.sequence))
             return nil
         }
-        let dot = Dot(author: author, sequence: place.sequence)
+        let dot = Dot(author: author, sequence: metadata.sequence)
         return RecordRow(
             arrival: arrival, log: log,
             held: HeldVersion(dot: dot, id: hash, record: record, merge: merge), bytes: bytes,
-            gone: place.gone?.0)
+            supersededAt: metadata.superseded?.0)
     }
 
     /// Rows of a query that begins with `recordColumns`.
     func records(_ rest: String, _ values: SQLValue...) throws -> [RecordRow] {
         var all: [RecordRow] = []
         try db.each("SELECT \(Self.recordColumns) FROM record \(rest)", list: values) { row in
-            if let one = try record(row) { all.append(one) }
+            if let verified = try record(row) { all.append(verified) }
             return true
         }
         return all
@@ -104,34 +105,34 @@ final class RowVerifier {
     }
 
     /// The columns that a row's checksum covers, with `id` as the record's hash.
-    static func place(_ row: SQLRow, id: Digest) -> RecordPlace {
+    static func metadata(_ row: SQLRow, id: Digest) -> RowMetadata {
         let log = LogKey(scope: row.int(1), author: row.int(2))
-        var place = RecordPlace(
+        var metadata = RowMetadata(
             log: log, sequence: row.sequence(3), id: id,
-            merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
+            merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
         if !row.isNull(8) {
-            place.gone = (
+            metadata.superseded = (
                 row.sequence(8), UndoShare(number: row.int(9)),
                 LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
             )
         }
-        return place
+        return metadata
     }
 
     /// Whether the commit's Merkle root confirms a record whose row has a wrong checksum.
-    private func isProven(_ hash: Digest, _ place: RecordPlace) throws -> Bool {
-        guard let scope = try caches.scope(db, place.log.scope),
-            let author = try caches.author(db, place.log.author),
-            (1...Dot.sequenceMax).contains(place.sequence)
+    private func isProven(_ hash: Digest, _ metadata: RowMetadata) throws -> Bool {
+        guard let scope = try caches.scope(db, metadata.log.scope),
+            let author = try caches.author(db, metadata.log.author),
+            (1...Dot.sequenceMax).contains(metadata.sequence)
         else { return false }
         let log = LogName(scope: scope, author: author)
-        let range = place.sequence...place.sequence
-        guard let commit = try commits(of: log, place.log, overlapping: range).first else {
+        let range = metadata.sequence...metadata.sequence
+        guard let commit = try commits(of: log, metadata.log, overlapping: range).first else {
             return false
         }
-        let (first, rows) = (commit.header.first, try withRows(commit, place.log).rows)
+        let (first, rows) = (commit.header.first, try withRows(commit, metadata.log).rows)
         let ids = commit.proof.presentOffsets.compactMap { rows[first + UInt64($0)]?.id }
-        return rows[place.sequence]?.id == hash && ids.count == commit.proof.presentCount
+        return rows[metadata.sequence]?.id == hash && ids.count == commit.proof.presentCount
             && commit.proof.root(present: ids) == commit.header.root
     }
 
@@ -139,23 +140,23 @@ final class RowVerifier {
     ///
     /// A record's hash does not cover that column. The row's own value is used only if the commit
     /// or the policy cannot be read either.
-    func signedMerge(at place: RecordPlace) throws -> MergeKind? {
-        let stored = MergeKind(rawValue: place.merge)
-        guard let scope = try caches.scope(db, place.log.scope),
-            let author = try caches.author(db, place.log.author)
+    func signedMerge(at metadata: RowMetadata) throws -> MergeKind? {
+        let stored = MergeKind(rawValue: metadata.merge)
+        guard let scope = try caches.scope(db, metadata.log.scope),
+            let author = try caches.author(db, metadata.log.author)
         else { return stored }
-        guard let name = BuiltIn.policyKey(of: scope.namespace) else {
-            return BuiltIn.policy(of: scope.namespace)?.merge
+        guard let name = SystemNamespaces.policyKey(of: scope.namespace) else {
+            return SystemNamespaces.policy(of: scope.namespace)?.merge
         }
         let log = LogName(scope: scope, author: author)
-        let named = try commit(of: log, holding: place.sequence)?.header.policy
+        let policyID = try commit(of: log, holding: metadata.sequence)?.header.policy
         guard let policies = try caches.scopeID(db, name.scope) else { return stored }
         // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
         let documents = try records(
             "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
         ).map(\.held.record.body)
         return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
-            .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
+            .first { $0.id(for: scope.namespace, in: mesh) == policyID }?.merge ?? stored
     }
 
     // MARK: Commits
@@ -170,7 +171,7 @@ final class RowVerifier {
         let parity = row.bytes(5)
         var reader = WireReader(proof)
         guard
-            Sums.batch(
+            Checksums.commit(
                 key, first, last: last, header: header, signature: signature, proof: proof,
                 parity: parity) == row.bits(6),
             let decoded = try? CommitHeader(decoding: header), decoded.log == log,
@@ -178,7 +179,7 @@ final class RowVerifier {
             let proof = try? CommitProof(from: &reader, count: decoded.count),
             let parity = LeafParity(stored: parity, count: decoded.count)
         else {
-            found(.commit(log, first...max(first, min(last, first &+ 1023))))
+            report(.commit(log, first...max(first, min(last, first &+ 1023))))
             return nil
         }
         return HeldCommit(
@@ -208,9 +209,9 @@ final class RowVerifier {
         ) { row in
             // Commits of one log do not overlap, so the scan stops at the first that ends before
             // the range. A corrupt row does not show where its commit ends.
-            guard let one = commit(row, of: log, key) else { return true }
-            guard one.header.last >= range.lowerBound else { return false }
-            if one.header.range.overlaps(range) { all.append(one) }
+            guard let verified = commit(row, of: log, key) else { return true }
+            guard verified.header.last >= range.lowerBound else { return false }
+            if verified.header.range.overlaps(range) { all.append(verified) }
             return true
         }
         return all.reversed()
@@ -229,18 +230,21 @@ final class RowVerifier {
                 .sequence(commit.header.last),
             ]
         ) { row in
-            let hash = Record.id(of: seal.opened(row.bytes(6)), in: mesh)
-            let place = Self.place(row, id: row.fixed(5) ?? .zero)
-            guard commit.header.range.contains(place.sequence) else { return true }
-            let isNamed = place.sum == row.bits(12)
-            rows[place.sequence] = HeldCommit.Row(
-                id: isNamed ? place.id : hash, isLive: place.gone == nil, isNamed: isNamed,
-                isWhole: !isNamed || hash == place.id)
+            let hash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
+            let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
+            guard commit.header.range.contains(metadata.sequence) else { return true }
+            let isHashTrusted = metadata.checksum == row.bits(12)
+            rows[metadata.sequence] = HeldCommit.Row(
+                id: isHashTrusted ? metadata.id : hash, isLive: metadata.superseded == nil,
+                isHashTrusted: isHashTrusted,
+                isIntact: !isHashTrusted || hash == metadata.id)
             return true
         }
-        for offset in commit.proof.presentOffsets where missed == nil {
+        for offset in commit.proof.presentOffsets where firstUnindexed == nil {
             let sequence = commit.header.sequence(at: offset)
-            if rows[sequence] == nil, try !isHole(key, sequence) { missed = (key, sequence) }
+            if rows[sequence] == nil, try !isHole(key, sequence) {
+                firstUnindexed = (key, sequence)
+            }
         }
         return HeldCommit(
             header: commit.header, signature: commit.signature, proof: commit.proof,
@@ -271,13 +275,13 @@ final class RowVerifier {
     }
 
     /// The next commit of a log before or after a sequence number, if it is intact.
-    func nearest(to place: UInt64, of log: LogName, isBefore: Bool) throws -> CommitHeader? {
+    func nearest(to sequence: UInt64, of log: LogName, isBefore: Bool) throws -> CommitHeader? {
         guard let key = try caches.key(db, log) else { return nil }
         return try db.first(
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
             AND first \(isBefore ? "<" : ">") ? ORDER BY first \(isBefore ? "DESC" : "") LIMIT 1
-            """, .int(key.scope), .int(key.author), .sequence(place)
+            """, .int(key.scope), .int(key.author), .sequence(sequence)
         ) { commit($0, of: log, key)?.header }?.flatMap(\.self)
     }
 
@@ -299,14 +303,14 @@ final class RowVerifier {
             let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
             let (header, signature) = (row.bytes(1), row.bytes(2))
             guard
-                Sums.log(key, frontier, header: header, signature: signature, head: head)
+                Checksums.log(key, frontier, header: header, signature: signature, head: head)
                     == row.bits(4),
                 let decoded = try? CommitHeader(decoding: header),
                 let signature = Signature(signature)
             else { return nil as LogRow? }
             return LogRow(frontier: frontier, header: decoded, signature: signature, head: head)
         }
-        if case .some(.none) = row { found(.head(log)) }
+        if case .some(.none) = row { report(.head(log)) }
         return row.flatMap(\.self)
     }
 

@@ -18,7 +18,7 @@ final class SQLiteCaches {
         var scopes: [Int64: Scope] = [:]
         var authors: [Int64: Author] = [:]
 
-        var isFull: Bool { max(scopes.count, authors.count) > StoreLimits.cached }
+        var isFull: Bool { max(scopes.count, authors.count) > StoreLimits.cacheEntries }
     }
 
     private var names = Names()
@@ -39,17 +39,17 @@ final class SQLiteCaches {
     deinit { reader?.context = names }
 
     /// Forgets everything that a rollback may have undone.
-    func forget() {
+    func invalidate() {
         names = Names()
-        forgetAuthors()
+        invalidateAuthors()
         families = FamilyCache()
         undoShares = nil
     }
 
-    func forgetAuthors() { (authors, names.authors) = ([:], [:]) }
+    func invalidateAuthors() { (authors, names.authors) = ([:], [:]) }
 
     func trim() {
-        if authors.count > StoreLimits.cached { forgetAuthors() }
+        if authors.count > StoreLimits.cacheEntries { invalidateAuthors() }
         families.trim()
     }
 
@@ -77,7 +77,7 @@ final class SQLiteCaches {
         if let id = authors[author] { return id }
         let id = try db.first(
             "SELECT id FROM author WHERE node = ? AND life = ?", .fixed(author.node),
-            .bits(author.life.value)
+            .bits(author.generation.value)
         ) { $0.int(0) }
         if let id {
             authors[author] = id
@@ -89,7 +89,7 @@ final class SQLiteCaches {
     func author(_ db: Database, _ id: Int64) throws -> Author? {
         if let author = names.authors[id] { return author }
         let author = try db.first("SELECT node, life FROM author WHERE id = ?", .int(id)) { row in
-            row.fixed(0).map { Author(node: $0, life: Life(row.bits(1))) }
+            row.fixed(0).map { Author(node: $0, generation: WriterGeneration(row.bits(1))) }
         }.flatMap(\.self)
         if let author { names.authors[id] = author }
         return author
@@ -109,7 +109,7 @@ final class SQLiteCaches {
         let id = try nextID(db, "scope")
         try db.run(
             "INSERT INTO scope VALUES(?, ?, ?)", .int(id), .text(name),
-            .bits(Sums.name(id, name)))
+            .bits(Checksums.name(id, name)))
         names.scopeIDs[scope] = id
         names.scopes[id] = scope
         return id
@@ -120,18 +120,18 @@ final class SQLiteCaches {
         let id = try nextID(db, "author")
         try db.run(
             "INSERT INTO author VALUES(?, ?, ?, ?)", .int(id), .fixed(author.node),
-            .bits(author.life.value), .bits(Self.sum(id, author)))
+            .bits(author.generation.value), .bits(Self.checksum(id, author)))
         authors[author] = id
         names.authors[id] = author
         return id
     }
 
-    static func sum(_ id: Int64, _ author: Author) -> UInt64 {
-        var sum = RowSum()
-        sum.add(UInt64(bitPattern: id))
-        sum.add(author.node)
-        sum.add(author.life.value)
-        return sum.value
+    static func checksum(_ id: Int64, _ author: Author) -> UInt64 {
+        var checksum = RowChecksum()
+        checksum.add(UInt64(bitPattern: id))
+        checksum.add(author.node)
+        checksum.add(author.generation.value)
+        return checksum.value
     }
 
     private func nextID(_ db: Database, _ table: String) throws -> Int64 {

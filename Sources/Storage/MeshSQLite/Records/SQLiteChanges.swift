@@ -12,66 +12,66 @@ internal import MeshTrust
 /// positions, dirty Merkle tree leaves, row checksums and record counts.
 final class SQLiteChanges {
     let caches = SQLiteCaches()
-    var answers: IdempotencyTable = IdempotencyTable()
+    var responses: IdempotencyTable = IdempotencyTable()
     private(set) var verified: VerifiedRows = VerifiedRows()
     /// The counts of live records that were saved last, by scope.
     private var liveCounts: [Int64: Int64] = [:]
     /// The bytes of the records that this transaction has inserted.
     var insertedBytes: Int = 0
     let trust: TrustDirectory
-    let seal: RowSeal
+    let cipher: RowCipher
     var counters = StoredCounters()
     /// This transaction's wall-clock time, from which feed positions are derived.
     private(set) var wall: UInt64 = 0
     var dirty: DirtyLeaves
     /// This transaction's changes to the counts of live records.
-    var tally = Tally.Delta()
+    var liveDelta = LiveCounts.Delta()
     /// Whether this transaction has stored a record outside the mesh's own namespaces.
     var hasApplicationRecords = false
     var keys: ChangedKeys
     /// The records that revocations have removed since `takeRevokedCount`.
-    private var cutCount = 0
+    private var revokedCount = 0
     var losersDropped = 0
 
     init(
-        _ counters: StoredCounters, dirty: Int, trust: TrustDirectory, seal: RowSeal,
+        _ counters: StoredCounters, dirty: Int, trust: TrustDirectory, cipher: RowCipher,
         keepsTombstoneRuns: Bool = false
     ) {
         keys = ChangedKeys(isEnabled: keepsTombstoneRuns)
         self.counters = counters
-        self.seal = seal
+        self.cipher = cipher
         self.trust = trust
         self.dirty = DirtyLeaves(count: dirty)
     }
 
     /// Drops all cached state after a rollback or a repair.
-    func forget(_ counters: StoredCounters) {
-        caches.forget()
-        answers.didRollBack()
+    func invalidate(_ counters: StoredCounters) {
+        caches.invalidate()
+        responses.didRollBack()
         (verified, liveCounts) = (VerifiedRows(), [:])
         trust.forgetRevocations()
         self.counters = counters
-        dirty.forget()
-        keys.forget()
+        dirty.invalidate()
+        keys.invalidate()
     }
 
-    func forgetDirty() { dirty.clear() }
+    func clearDirty() { dirty.clear() }
 
     func trim() {
         caches.trim()
         dirty.trim()
     }
 
-    func apply(_ changes: [Change], _ db: Database) throws {
+    func apply(_ changes: [StoreChange], _ db: Database) throws {
         var records: [NewRecord] = []
-        var rest: ArraySlice<Change> = changes[...]
+        var rest: ArraySlice<StoreChange> = changes[...]
         while let change = rest.popFirst() {
             switch change {
             case .insert(let record):
                 records.append(record)
                 if records.count == Self.rowsAtOnce { try insert(&records, db) }
             // This touches no record, so the inserts around it can share a statement.
-            case .answer: try apply(change, db)
+            case .idempotencyEntry: try apply(change, db)
             case .remove(let log, let first):
                 try insert(&records, db)
                 var last: UInt64 = first
@@ -90,11 +90,11 @@ final class SQLiteChanges {
 
     /// Call before a transaction that has applied changes commits.
     func updateTombstoneRuns(_ db: Database) throws {
-        try keys.updateRuns(SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal))
+        try keys.updateRuns(SQLiteSnapshot(db, caches: caches, trust: trust, cipher: cipher))
     }
 
     func save(_ db: Database) throws {
-        try tally.save(db, known: &liveCounts)
+        try liveDelta.save(db, cache: &liveCounts)
         try counters.save(db)
     }
 
@@ -102,21 +102,21 @@ final class SQLiteChanges {
 
     func begin(wall: UInt64) {
         self.wall = wall
-        tally = Tally.Delta()
+        liveDelta = LiveCounts.Delta()
         hasApplicationRecords = false
     }
 
-    private func apply(_ change: Change, _ db: Database) throws {
+    private func apply(_ change: StoreChange, _ db: Database) throws {
         switch change {
         case .insert, .remove: preconditionFailure("these changes are applied in runs")
         case .supersede(let log, let sequence, let by, let undo),
-            .rekey(let log, let sequence, let by, let undo):
+            .setSuccessor(let log, let sequence, let by, let undo):
             try supersede(log, sequence, by: by, undo: undo, db: db)
         case .revive(let log, let sequence): try revive(log, sequence, db: db)
         case .removePast(let log, let first): try removePast(log, first, db: db)
         case .commit(let header, let signature, let proof, let parity):
             let key = try caches.makeKey(db, header.log)
-            try SQLiteMending.write(
+            try SQLiteRepair.write(
                 header, signature, proof: proof, parity: parity, of: key, db: db)
             if header.first == 1, !header.inherits.isEmpty {
                 caches.families.invalidate(header.log)
@@ -128,7 +128,7 @@ final class SQLiteChanges {
                 .int(key.author), .sequence(first))
             if first == 1 { caches.families.invalidate(log) }
         case .head(let log, let head, let header, let signature):
-            try set(log, head, header: header, signature: signature, db: db)
+            try setHead(log, head, header: header, signature: signature, db: db)
         case .removeLog(let log):
             let key = try caches.makeKey(db, log)
             for table in ["log", "beginning", "evidence"] {
@@ -138,29 +138,29 @@ final class SQLiteChanges {
             }
             try dirty.mark(key, 1, db: db)
             caches.families.invalidate(log)
-        case .mend(let log, let sequence, let id): try mend(log, sequence, id: id, db: db)
-        case .hole(let log, _), .doubt(let log, _), .filled(let log, _):
+        case .repair(let log, let sequence, let id): try repair(log, sequence, id: id, db: db)
+        case .hole(let log, _), .unproven(let log, _), .filled(let log, _):
             try note(change, db)
             caches.families.invalidate(log)
         case .discard(let number): try discard(number, db)
         case .notice(let name):
-            try tell(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
-        case .evidence(let log, let headers): try keepEvidence(log, headers, db: db)
-        case .forgetEvidence(let log): try forgetEvidence(log, db)
-        case .loser(let name, let node, let message): try keepLoser(name, of: node, message, db: db)
+            try addFeedNotice(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
+        case .evidence(let log, let headers): try addEvidence(log, headers, db: db)
+        case .forgetEvidence(let log): try removeEvidence(log, db)
+        case .loser(let name, let node, let message): try addLoser(name, of: node, message, db: db)
         case .forgetLoser(let name): try db.run("DELETE FROM loser WHERE name = ?", .fixed(name))
         case .forgetNotices(let position):
             try db.run("DELETE FROM notice WHERE arrival <= ?", .sequence(position.column))
-        case .mark(let name, let value): try Meta.set(db, "mark/" + name, value: value)
+        case .metadata(let name, let value): try Meta.set(db, "mark/" + name, value: value)
         case .revocation(let revocation):
             try db.run(
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
                 .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
             trust.add(revocation)
-        case .answer(let name, let answer): try answers.store(answer, named: name, db)
-        case .life(let life):
+        case .idempotencyEntry(let name, let entry): try responses.store(entry, named: name, db)
+        case .generation(let generation):
             var writer = WireWriter()
-            writer.u64(life.value)
+            writer.u64(generation.value)
             try Meta.set(db, "life", value: writer.bytes)
         case .epoch(let name):
             try db.run("DELETE FROM epoch")
@@ -176,7 +176,7 @@ final class SQLiteChanges {
         try caches.makeKey(db, LogName(scope: scope, author: dot.author))
     }
 
-    func count(_ share: UndoShare, rows: Int, bytes: Int) {
+    func addUndoUsage(_ share: UndoShare, rows: Int, bytes: Int) {
         counters.add(rows: rows, bytes: bytes, to: share.undo)
         caches.undoShares?[share, default: UndoUsage()].rows += rows
         caches.undoShares?[share, default: UndoUsage()].bytes += bytes
@@ -217,7 +217,7 @@ final class SQLiteChanges {
         return all
     }
 
-    private func one(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
+    private func findRow(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
         try rows(
             Self.selectRange,
             [.int(log.scope), .int(log.author), .sequence(sequence), .sequence(sequence)], db: db
@@ -228,23 +228,23 @@ final class SQLiteChanges {
         _ log: LogName, _ sequence: UInt64, by: Dot, undo: UndoShare, db: Database
     ) throws {
         let key = try caches.makeKey(db, log)
-        guard let row = try one(key, sequence, db: db) else { return }
+        guard let row = try findRow(key, sequence, db: db) else { return }
         let successor = try by.author == log.author ? key : self.key(of: by, in: log.scope, db)
         verified.remove(row.arrival)
         counters.advance(at: wall)
-        if let old = row.undo { count(old, rows: -1, bytes: -row.byteCount) }
-        count(undo, rows: 1, bytes: row.byteCount)
-        var place = RecordPlace(
-            log: key, sequence: sequence, id: row.id, merge: row.merge, gone: nil)
-        place.gone = (counters.arrival, undo, successor, by.sequence)
+        if let old = row.undo { addUndoUsage(old, rows: -1, bytes: -row.byteCount) }
+        addUndoUsage(undo, rows: 1, bytes: row.byteCount)
+        var metadata = RowMetadata(
+            log: key, sequence: sequence, id: row.id, merge: row.merge, superseded: nil)
+        metadata.superseded = (counters.arrival, undo, successor, by.sequence)
         try db.run(
             """
             UPDATE record SET gone = ?, undo = ?, by_author = ?, by_sequence = ?, sum = ?
             WHERE arrival = ?
             """, .sequence(counters.arrival), .int(undo.number), .int(successor.author),
-            .sequence(by.sequence), .bits(place.sum), .sequence(row.arrival))
+            .sequence(by.sequence), .bits(metadata.checksum), .sequence(row.arrival))
         if row.undo == nil {
-            tally.remove(row.scope)
+            liveDelta.remove(row.scope)
             try keys.note(.other, key: row.key, in: row.scope, db)
             try dirty.mark(key, sequence, db: db)
         }
@@ -252,24 +252,24 @@ final class SQLiteChanges {
 
     private func revive(_ log: LogName, _ sequence: UInt64, db: Database) throws {
         let key = try caches.makeKey(db, log)
-        guard let row = try one(key, sequence, db: db), let undo = row.undo else { return }
-        count(undo, rows: -1, bytes: -row.byteCount)
+        guard let row = try findRow(key, sequence, db: db), let undo = row.undo else { return }
+        addUndoUsage(undo, rows: -1, bytes: -row.byteCount)
         counters.advance(at: wall)
-        let place = RecordPlace(
-            log: key, sequence: sequence, id: row.id, merge: row.merge, gone: nil)
+        let metadata = RowMetadata(
+            log: key, sequence: sequence, id: row.id, merge: row.merge, superseded: nil)
         try db.run(
             """
             UPDATE record SET arrival = ?, gone = NULL, undo = NULL, by_author = NULL,
             by_sequence = NULL, sum = ? WHERE arrival = ?
-            """, .sequence(counters.arrival), .bits(place.sum), .sequence(row.arrival))
-        tally.add(row.scope)
+            """, .sequence(counters.arrival), .bits(metadata.checksum), .sequence(row.arrival))
+        liveDelta.add(row.scope)
         try keys.note(.other, key: row.key, in: row.scope, db)
         try dirty.mark(key, sequence, db: db)
     }
 
-    func takeCutCount() -> Int {
-        defer { cutCount = 0 }
-        return cutCount
+    func takeRevokedCount() -> Int {
+        defer { revokedCount = 0 }
+        return revokedCount
     }
 
     func takeLosersDropped() -> Int {
@@ -286,26 +286,26 @@ final class SQLiteChanges {
         let values: [SQLValue] = [
             .int(key.scope), .int(key.author), .sequence(first), .sequence(last),
         ]
-        let gone = try rows(Self.selectRange, values, db: db)
-        for row in gone { try noteGone(row, db) }
+        let removed = try rows(Self.selectRange, values, db: db)
+        for row in removed { try didRemove(row, db) }
         try db.each(
             "DELETE FROM record WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
             list: values
         ) { _ in false }
-        return gone.count
+        return removed.count
     }
 
     /// Updates the counts for a removed row and, if it was live, the feed and the dirty leaves.
-    private func noteGone(_ row: Row, _ db: Database) throws {
+    private func didRemove(_ row: Row, _ db: Database) throws {
         verified.remove(row.arrival)
-        if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
-        tally.remove(row.scope)
+        if let undo = row.undo { return addUndoUsage(undo, rows: -1, bytes: -row.byteCount) }
+        liveDelta.remove(row.scope)
         try keys.note(.other, key: row.key, in: row.scope, db)
-        try tell(row.scope, row.key, db: db)
+        try addFeedNotice(row.scope, row.key, db: db)
         try dirty.mark(LogKey(scope: row.scope, author: row.author), row.sequence, db: db)
     }
 
-    private func tell(_ scope: Int64, _ key: [UInt8], db: Database) throws {
+    private func addFeedNotice(_ scope: Int64, _ key: [UInt8], db: Database) throws {
         counters.advance(at: wall)
         try db.run(
             "INSERT OR REPLACE INTO notice VALUES(?, ?, ?)", .int(scope), .text(key),
@@ -313,7 +313,7 @@ final class SQLiteChanges {
     }
 
     private func removePast(_ log: LogName, _ first: UInt64, db: Database) throws {
-        cutCount += try remove(log, from: first, through: .max, db: db)
+        revokedCount += try remove(log, from: first, through: .max, db: db)
         let key = try caches.makeKey(db, log)
         for (table, column) in [("damage", "sequence"), ("batch", "first")] {
             try db.run(
@@ -323,7 +323,7 @@ final class SQLiteChanges {
         caches.families.invalidate(log)
     }
 
-    private func mend(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
+    private func repair(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
         let key = try caches.makeKey(db, log)
         verified = VerifiedRows()  // The row gets another position.
         let found = try db.first(
@@ -331,13 +331,15 @@ final class SQLiteChanges {
             SELECT \(RowVerifier.recordColumns) FROM record
             WHERE scope = ? AND author = ? AND sequence = ?
             """, .int(key.scope), .int(key.author), .sequence(sequence)
-        ) { row -> (place: RecordPlace, key: RecordKey)? in
-            guard let record = try? Record(decoding: seal.opened(row.bytes(6))) else { return nil }
-            return (RowVerifier.place(row, id: id), record.key)
+        ) { row -> (metadata: RowMetadata, key: RecordKey)? in
+            guard let record = try? Record(decoding: cipher.decrypted(row.bytes(6))) else {
+                return nil
+            }
+            return (RowVerifier.metadata(row, id: id), record.key)
         }
-        guard case (var place, let name)? = found.flatMap(\.self) else { return }
-        let verifier = RowVerifier(db, caches: caches, trust: trust, seal: seal)
-        place.merge = try verifier.signedMerge(at: place)?.rawValue ?? place.merge
+        guard case (var metadata, let name)? = found.flatMap(\.self) else { return }
+        let verifier = RowVerifier(db, caches: caches, trust: trust, cipher: cipher)
+        metadata.merge = try verifier.signedMerge(at: metadata)?.rawValue ?? metadata.merge
         try keys.note(.other, key: name.utf8, in: key.scope, db)
         // Give it a new feed position, because consumers may have missed it while it was corrupt.
         counters.advance(at: wall)
@@ -346,37 +348,38 @@ final class SQLiteChanges {
             UPDATE record SET id = ?, key = ?, merge = ?, sum = ?,
             arrival = CASE WHEN gone IS NULL THEN ? ELSE arrival END
             WHERE scope = ? AND author = ? AND sequence = ?
-            """, .fixed(id), .text(name.utf8), .int(Int64(place.merge)), .bits(place.sum),
+            """, .fixed(id), .text(name.utf8), .int(Int64(metadata.merge)),
+            .bits(metadata.checksum),
             .sequence(counters.arrival), .int(key.scope), .int(key.author), .sequence(sequence))
         try dirty.mark(key, sequence, db: db)
     }
 
     func discard(_ number: UInt64, _ db: Database) throws {
         let found = try rows(Self.selectRows + " arrival = ?", [.sequence(number)], db: db)
-        for row in found { try noteGone(row, db) }
+        for row in found { try didRemove(row, db) }
         try db.run("DELETE FROM record WHERE arrival = ?", .sequence(number))
     }
 
     // MARK: Commits and logs
 
-    private func set(
+    private func setHead(
         _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature,
         db: Database
     ) throws {
         let key = try caches.makeKey(db, log)
         let bytes = header.encoded
-        let sum = Sums.log(
+        let checksum = Checksums.log(
             key, head.frontier, header: bytes, signature: signature.bytes, head: head.id)
         try db.run(
             "INSERT OR REPLACE INTO log VALUES(?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
             .int(key.author), .sequence(head.frontier), .bytes(bytes), .bytes(signature.bytes),
-            .fixed(head.id), .bits(sum))
+            .fixed(head.id), .bits(checksum))
         caches.families.advance(log, to: head)
         // The root at a new height must be computed even where no leaf changed.
         try dirty.mark(key, head.frontier, db: db)
     }
 
-    private func note(_ change: Change, _ db: Database) throws {
+    private func note(_ change: StoreChange, _ db: Database) throws {
         switch change {
         case .hole(let log, let sequence):
             let key = try caches.makeKey(db, log)
@@ -384,13 +387,13 @@ final class SQLiteChanges {
                 "INSERT OR IGNORE INTO damage VALUES(?, ?, ?)", .int(key.scope), .int(key.author),
                 .sequence(sequence))
             try dirty.mark(key, sequence, db: db)
-        case .doubt(let log, let range):
+        case .unproven(let log, let range):
             let key = try caches.makeKey(db, log)
-            try SQLiteMending.doubt(key, range, db: db)
+            try SQLiteRepair.markUnproven(key, range, db: db)
             try dirty.mark(key, range, db: db)
         case .filled(let log, let range):
             let key = try caches.makeKey(db, log)
-            try SQLiteMending.fill(key, range, db: db)
+            try SQLiteRepair.clearHoles(key, range, db: db)
             try dirty.mark(key, range, db: db)
         default: preconditionFailure("expected a change to holes")
         }

@@ -27,13 +27,13 @@ struct SQLiteDigests {
     ///
     /// - Returns: whether it has stored them and emptied the table `dirty`.
     mutating func update(in pool: DatabasePool, dirtyCount: Int) throws -> Bool {
-        if !areBuilt { try pool.look { try build($0) } }
+        if !areBuilt { try pool.read { try build($0) } }
         guard dirtyCount > 0 else { return false }
         let changes: Int = try pool.withWriter { $0.totalChangesCount }
         guard changes != changesSeen else { return false }
-        try pool.look { db in
+        try pool.read { db in
             unsaved = try DigestRefresh(db)
-            try note(unsaved, db)
+            try apply(unsaved, db)
         }
         // Persist at once the dirty leaves of an earlier process, and those of a removed log, which
         // would prevent the deletion of its author's row.
@@ -42,7 +42,7 @@ struct SQLiteDigests {
         guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {
             return false
         }
-        do { try pool.change { try unsaved.persist($0) } } catch let error as StoreError
+        do { try pool.write { try unsaved.persist($0) } } catch let error as StoreError
             where error.isWriteRefusal
         {
             return false
@@ -54,7 +54,7 @@ struct SQLiteDigests {
     /// Loads the root of every log. This runs once per process.
     private mutating func build(_ db: Database) throws {
         var states: [Int64: [LogState]] = [:]
-        var doubtful: [LogKey] = []
+        var invalidRoots: [LogKey] = []
         try db.each(
             """
             SELECT log.scope, log.author, node, life, frontier, root, root.sum,
@@ -65,24 +65,26 @@ struct SQLiteDigests {
         ) { row in
             let key = LogKey(scope: row.int(0), author: row.int(1))
             // Leave out a log with a corrupt head, so that a peer sends it again.
-            guard let node: NodeID = row.fixed(2), Sums.isLog(key, row, from: 7) else {
+            guard let node: NodeID = row.fixed(2), Checksums.isIntactHead(key, row, from: 7) else {
                 return true
             }
             let root: Digest? = row.fixed(5)
-            if root.map({ Sums.root(key, $0) }) != row.bits(6) { doubtful.append(key) }
-            let author = Author(node: node, life: Life(row.bits(3)))
+            if root.map({ Checksums.root(key, $0) }) != row.bits(6) { invalidRoots.append(key) }
+            let author = Author(node: node, generation: WriterGeneration(row.bits(3)))
             states[key.scope, default: []].append(
                 LogState(author: author, frontier: row.sequence(4), root: root ?? .zero))
             return true
         }
         scopes = states.mapValues { ComparedLogs($0) }
-        for (scope, logs) in states where logs.contains(where: \.author.life.isSeal) {
-            for seal in try SQLiteLogs.seals(in: scope, db) { scopes[scope]?.set(seal: seal) }
+        for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
+            for summary in try SQLiteLogs.summaries(in: scope, db) {
+                scopes[scope]?.set(summary: summary)
+            }
         }
         try addNewScopes(db)
         areBuilt = true
         // Recompute missing or corrupt roots from the level below them.
-        for key in doubtful { try note(try DigestRefresh(rootOf: key, db), db) }
+        for key in invalidRoots { try apply(try DigestRefresh(rootOf: key, db), db) }
     }
 
     /// Rows of `scope` are only appended.
@@ -94,14 +96,14 @@ struct SQLiteDigests {
         lastScopeID = rows.last?.id ?? lastScopeID
     }
 
-    private mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
+    private mutating func apply(_ refresh: DigestRefresh, _ db: Database) throws {
         try addNewScopes(db)
         let caches = SQLiteCaches()
         for (key, log) in refresh.logs {
             guard let author = try caches.author(db, key.author) else { continue }
-            if author.life.isSeal, let seal = try SQLiteLogs.lastHeader(of: key, db) {
-                scopes[key.scope, default: ComparedLogs()].set(seal: seal)
-            } else if let log, !author.life.isSeal {
+            if author.generation.isSummary, let summary = try SQLiteLogs.lastHeader(of: key, db) {
+                scopes[key.scope, default: ComparedLogs()].set(summary: summary)
+            } else if let log, !author.generation.isSummary {
                 scopes[key.scope, default: ComparedLogs()].set(
                     LogState(author: author, frontier: log.frontier, root: log.root))
             } else {

@@ -12,28 +12,28 @@ internal import MeshTrust
 /// for one sequence number.
 extension SQLiteChanges {
     /// Adds headers to a log's evidence, and retains only what `RecordTransaction` selects.
-    func keepEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
+    func addEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
         let key = try caches.makeKey(db, log)
-        for one in headers {
+        for entry in headers {
             try db.run(
                 """
                 INSERT OR IGNORE INTO evidence(scope, author, first, header, signature)
                 VALUES(?, ?, ?, ?, ?)
-                """, .int(key.scope), .int(key.author), .sequence(one.header.first),
-                .bytes(one.header.encoded), .bytes(one.signature.bytes))
+                """, .int(key.scope), .int(key.author), .sequence(entry.header.first),
+                .bytes(entry.header.encoded), .bytes(entry.signature.bytes))
         }
         let all = try db.rows(
             "SELECT id, header FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
             .int(key.author)
         ) { (number: $0.int(0), header: try? CommitHeader(decoding: $0.bytes(1))) }
-        let kept = RecordTransaction.evidence(all.compactMap(\.header), in: trust.root.meshID)
-        for one in all where one.header.map({ !kept.contains($0) }) ?? true {
-            try db.run("DELETE FROM evidence WHERE id = ?", .int(one.number))
+        let retained = RecordTransaction.evidence(all.compactMap(\.header), in: trust.root.meshID)
+        for entry in all where entry.header.map({ !retained.contains($0) }) ?? true {
+            try db.run("DELETE FROM evidence WHERE id = ?", .int(entry.number))
         }
         caches.families.invalidate(log)
     }
 
-    func forgetEvidence(_ log: LogName, _ db: Database) throws {
+    func removeEvidence(_ log: LogName, _ db: Database) throws {
         guard let key = try caches.key(db, log) else { return }
         try db.run(
             "DELETE FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
@@ -43,22 +43,22 @@ extension SQLiteChanges {
 
     /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
     /// itself passes no message, to record that it has done so.
-    func keepLoser(
+    func addLoser(
         _ name: Digest, of node: NodeID, _ message: CommitsMessage?, db: Database
     ) throws {
-        let kept = try StoredLoser.read(name, seal, db: db)
+        let existing = try StoredLoser.read(name, cipher, db: db)
         // A call without a message never replaces an existing row.
-        if kept.isKnown, message == nil { return }
-        let united = message.map { kept.message?.uniting($0) ?? $0 }
+        if existing.isKnown, message == nil { return }
+        let merged = message.map { existing.message?.merging($0) ?? $0 }
         try db.run(
             "INSERT OR REPLACE INTO loser(name, node, bytes) VALUES(?, ?, ?)", .fixed(name),
-            .fixed(node), united.map { .bytes(seal.stored($0.encoded)) } ?? .null)
-        let most = message == nil ? RuleLimits.savedLosers : RuleLimits.losers
+            .fixed(node), merged.map { .bytes(cipher.encrypted($0.encoded)) } ?? .null)
+        let limit = message == nil ? RuleLimits.savedLosers : RuleLimits.losers
         try db.run(
             """
             DELETE FROM loser WHERE node = ?1 AND number <=
             (SELECT number FROM loser WHERE node = ?1 ORDER BY number DESC LIMIT 1 OFFSET ?2)
-            """, .fixed(node), .int(Int64(most)))
+            """, .fixed(node), .int(Int64(limit)))
         if message != nil { losersDropped += db.changesCount }
     }
 }
@@ -67,12 +67,12 @@ extension SQLiteChanges {
 enum StoredLoser {
     /// Returns whether the row exists, and its commit if that is stored and intact.
     static func read(
-        _ name: Digest, _ seal: RowSeal, db: Database
+        _ name: Digest, _ cipher: RowCipher, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {
         let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(name)) { row in
             row.isNull(0) ? nil : row.bytes(0)
         }
         guard let row else { return (false, nil) }
-        return (true, row.flatMap { try? CommitsMessage(decoding: seal.opened($0)) })
+        return (true, row.flatMap { try? CommitsMessage(decoding: cipher.decrypted($0)) })
     }
 }

@@ -24,21 +24,21 @@ extension SQLiteChanges {
     func insert(_ records: inout [NewRecord], _ db: Database) throws {
         guard let first = records.first else { return }
         defer { records.removeAll(keepingCapacity: true) }
-        let usual = try caches.makeKey(db, first.log)
+        let firstLog = try caches.makeKey(db, first.log)
         var values: [SQLValue] = []
         values.reserveCapacity(records.count * Self.columnCount)
         let arrivals = try records.map { record in
-            let log = record.log == first.log ? usual : try caches.makeKey(db, record.log)
+            let log = record.log == first.log ? firstLog : try caches.makeKey(db, record.log)
             try add(record, of: log, to: &values, db)
             return counters.arrival
         }
-        let isMany = records.count == Self.rowsAtOnce
-        if isMany, try write(Self.insertMany, values, db: db) == records.count { return }
+        let isFullBatch = records.count == Self.rowsAtOnce
+        if isFullBatch, try write(Self.insertMany, values, db: db) == records.count { return }
         for (index, record) in records.enumerated() {
             let columns: Range<Int> = index * Self.columnCount..<(index + 1) * Self.columnCount
             let row: [SQLValue] = records.count == 1 ? values : Array(values[columns])
             if try write(Self.insertOne, row, db: db) == 1 { continue }
-            if isMany, try holds(record, at: arrivals[index], db) { continue }
+            if isFullBatch, try isStored(record, at: arrivals[index], db) { continue }
             // A corrupt row occupies this sequence number or this feed position.
             try remove(record.log, from: record.sequence, through: record.sequence, db: db)
             try discard(arrivals[index], db)
@@ -56,7 +56,7 @@ extension SQLiteChanges {
         return db.changesCount
     }
 
-    private func holds(_ record: NewRecord, at arrival: UInt64, _ db: Database) throws -> Bool {
+    private func isStored(_ record: NewRecord, at arrival: UInt64, _ db: Database) throws -> Bool {
         try db.first(
             "SELECT 1 FROM record WHERE arrival = ? AND id = ?", .sequence(arrival),
             .fixed(record.id)
@@ -68,18 +68,18 @@ extension SQLiteChanges {
         _ record: NewRecord, of log: LogKey, to values: inout [SQLValue], _ db: Database
     ) throws {
         counters.advance(at: wall)
-        hasApplicationRecords = hasApplicationRecords || !record.log.scope.isOfMesh
-        var place = RecordPlace(
+        hasApplicationRecords = hasApplicationRecords || !record.log.scope.isBuiltIn
+        var metadata = RowMetadata(
             log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
-            gone: nil)
-        let bytes = seal.stored(record.bytes)
+            superseded: nil)
+        let bytes = cipher.encrypted(record.bytes)
         insertedBytes &+= bytes.count
         if let (by, undo) = record.superseded {
             let successor = try key(of: by, in: record.log.scope, db)
-            place.gone = (counters.arrival, undo, successor, by.sequence)
-            count(undo, rows: 1, bytes: bytes.count)
+            metadata.superseded = (counters.arrival, undo, successor, by.sequence)
+            addUndoUsage(undo, rows: 1, bytes: bytes.count)
         } else {
-            tally.add(log.scope)
+            liveDelta.add(log.scope)
             try keys.note(.init(adding: record.bytes), key: record.key.utf8, in: log.scope, db)
             try dirty.mark(log, record.sequence, db: db)
         }
@@ -90,11 +90,11 @@ extension SQLiteChanges {
         values.append(.text(record.key.utf8))
         values.append(.fixed(record.id))
         values.append(.bytes(bytes))
-        values.append(.int(Int64(place.merge)))
-        values.append(place.gone.map { .sequence($0.number) } ?? .null)
-        values.append(place.gone.map { .int($0.undo.number) } ?? .null)
-        values.append(place.gone.map { .int($0.by.author) } ?? .null)
-        values.append(place.gone.map { .sequence($0.sequence) } ?? .null)
-        values.append(.bits(place.sum))
+        values.append(.int(Int64(metadata.merge)))
+        values.append(metadata.superseded.map { .sequence($0.number) } ?? .null)
+        values.append(metadata.superseded.map { .int($0.undo.number) } ?? .null)
+        values.append(metadata.superseded.map { .int($0.by.author) } ?? .null)
+        values.append(metadata.superseded.map { .sequence($0.sequence) } ?? .null)
+        values.append(.bits(metadata.checksum))
     }
 }

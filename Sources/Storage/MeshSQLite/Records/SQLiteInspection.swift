@@ -19,7 +19,7 @@ struct SQLiteInspection {
     /// Lost first and last commits of logs, which can be restored from their second copies.
     private(set) var lostCommits: [LostCommit] = []
     /// What only a peer can repair: records without a commit, and lost log heads.
-    private(set) var damage: Set<Damage> = []
+    private(set) var corruptItems: Set<CorruptItem> = []
 
     /// A commit whose row is lost, with a proof rebuilt from the stored records.
     struct LostCommit {
@@ -30,40 +30,41 @@ struct SQLiteInspection {
         let parity: LeafParity
     }
 
-    private struct Part {
+    private struct InspectedCommit {
         let key: LogKey
         let commit: HeldCommit
 
         var range: ClosedRange<UInt64> { commit.header.range }
-        var place: [SQLValue] { [.int(key.scope), .int(key.author)] }
+        var logValues: [SQLValue] { [.int(key.scope), .int(key.author)] }
         var bounds: [SQLValue] {
-            place + [.sequence(range.lowerBound), .sequence(range.upperBound)]
+            logValues + [.sequence(range.lowerBound), .sequence(range.upperBound)]
         }
     }
 
     /// Inspects up to `limit` commits. At the start of a scrub, it also checks every log's ends.
-    init(_ snapshot: SQLiteSnapshot, after place: ScrubCursor, limit: Int) throws {
+    init(_ snapshot: SQLiteSnapshot, after cursor: ScrubCursor, limit: Int) throws {
         let db = snapshot.db
-        if place == .beginning {
+        if cursor == .beginning {
             try findLogsWithoutCommits(snapshot)
-            try lookAtBeginnings(snapshot)
-            try lookAtEnds(snapshot)
+            try checkFirstCommits(snapshot)
+            try checkHeads(snapshot)
         }
-        let commits = try snapshot.commits(afterScrub: place, limit: limit).commits
-        if !snapshot.damage.isEmpty { try StructureCheck.check(table: "batch", db) }
+        let commits = try snapshot.commits(afterScrub: cursor, limit: limit).commits
+        if !snapshot.corruptItems.isEmpty { try StructureCheck.check(table: "batch", db) }
         var isIndexSuspect = false
         let hasRuns = try TombstoneBackfill(db) != nil
         for commit in commits {
             guard let key = try snapshot.caches.key(db, commit.header.log) else { continue }
-            let part = Part(key: key, commit: commit)
-            if try !Self.isIndexed(part, db) { isIndexSuspect = true }
-            if hasRuns, try Self.isHiddenByRun(part, snapshot) { areRunsWrong = true }
-            try findStrays(around: part, db)
-            if try !Self.isDigested(part, db) { areDigestsWrong = true }
-            let hasEnd = try db.first(
-                "SELECT 1 FROM log WHERE scope = ? AND author = ?", part.place[0], part.place[1]
+            let target = InspectedCommit(key: key, commit: commit)
+            if try !Self.isIndexed(target, db) { isIndexSuspect = true }
+            if hasRuns, try Self.isHiddenByRun(target, snapshot) { areRunsWrong = true }
+            try findOrphans(around: target, db)
+            if try !Self.hasValidDigests(target, db) { areDigestsWrong = true }
+            let hasHead = try db.first(
+                "SELECT 1 FROM log WHERE scope = ? AND author = ?", target.logValues[0],
+                target.logValues[1]
             ) { _ in true }
-            if hasEnd == nil { damage.insert(.head(commit.header.log)) }
+            if hasHead == nil { corruptItems.insert(.head(commit.header.log)) }
         }
         if isIndexSuspect { try StructureCheck.check(table: "record", db) }
     }
@@ -71,10 +72,10 @@ struct SQLiteInspection {
     // MARK: Indexes
 
     /// Whether each record of a commit is found in every index that it should be in.
-    private static func isIndexed(_ part: Part, _ db: Database) throws -> Bool {
+    private static func isIndexed(_ target: InspectedCommit, _ db: Database) throws -> Bool {
         var found: Set<UInt64> = []
         // SQLite reads indexed columns from the index, so join the table to compare them.
-        let whole = """
+        let indexed = """
             SELECT r.sequence FROM record AS r INDEXED BY record_dot
             JOIN record AS t NOT INDEXED ON t.arrival = r.arrival
             WHERE r.scope = ? AND r.author = ? AND r.sequence BETWEEN ? AND ?
@@ -84,17 +85,17 @@ struct SQLiteInspection {
             SELECT sequence FROM damage WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ?
             """
-        for query in [whole, lost] {
-            try db.each(query, list: part.bounds) { row in
+        for query in [indexed, lost] {
+            try db.each(query, list: target.bounds) { row in
                 found.insert(row.sequence(0))
                 return true
             }
         }
-        let first = part.range.lowerBound
-        let isWhole = part.commit.proof.presentOffsets.allSatisfy {
+        let first = target.range.lowerBound
+        let isComplete = target.commit.proof.presentOffsets.allSatisfy {
             found.contains(first + UInt64($0))
         }
-        guard isWhole else { return false }
+        guard isComplete else { return false }
         // Check the other indexes. The last clause finds a duplicate row, which arises if a record
         // is fetched again while its entry in `record_dot` is lost.
         var isFound = true
@@ -117,7 +118,7 @@ struct SQLiteInspection {
                     SELECT 1 FROM record AS d INDEXED BY record_dot WHERE d.scope = k.scope
                     AND d.author = k.author AND d.sequence = k.sequence
                     AND d.arrival = k.arrival))) LIMIT 1
-            """, list: part.bounds
+            """, list: target.bounds
         ) { _ in
             isFound = false
             return false
@@ -125,36 +126,39 @@ struct SQLiteInspection {
         return isFound
     }
 
-    private static func isHiddenByRun(_ part: Part, _ snapshot: SQLiteSnapshot) throws -> Bool {
-        let runs = TombstoneRuns(scope: part.key.scope, db: snapshot.db)
+    private static func isHiddenByRun(_ target: InspectedCommit, _ snapshot: SQLiteSnapshot) throws
+        -> Bool
+    {
+        let runs = TombstoneRuns(scope: target.key.scope, db: snapshot.db)
         if try runs.isEmpty { return false }
-        return try snapshot.verifier.records(of: part.commit.header.log, in: part.range).contains {
-            row in
-            try row.isLive && row.held.record.kind == .put
-                && runs.run(containing: row.held.record.key.utf8) != nil
-        }
+        return try snapshot.verifier.records(of: target.commit.header.log, in: target.range)
+            .contains {
+                row in
+                try row.isLive && row.held.record.kind == .put
+                    && runs.run(containing: row.held.record.key.utf8) != nil
+            }
     }
 
     // MARK: Commits
 
     /// Finds records without a commit in the gap before this commit, and after it if it is last.
-    private mutating func findStrays(around part: Part, _ db: Database) throws {
-        let log = part.commit.header.log
+    private mutating func findOrphans(around target: InspectedCommit, _ db: Database) throws {
+        let log = target.commit.header.log
         let before =
             try db.first(
                 "SELECT max(last) FROM batch WHERE scope = ? AND author = ? AND first < ?",
-                part.place[0], part.place[1], .sequence(part.range.lowerBound)
+                target.logValues[0], target.logValues[1], .sequence(target.range.lowerBound)
             ) { $0.sequence(0) } ?? 0
-        if part.range.lowerBound > before + 1 {
-            try addStrays(of: log, part.key, in: before + 1...part.range.lowerBound - 1, db)
+        if target.range.lowerBound > before + 1 {
+            try addOrphans(of: log, target.key, in: before + 1...target.range.lowerBound - 1, db)
         }
         let isLast =
             try db.first(
                 "SELECT 1 FROM batch WHERE scope = ? AND author = ? AND first > ? LIMIT 1",
-                part.place[0], part.place[1], .sequence(part.range.lowerBound)
+                target.logValues[0], target.logValues[1], .sequence(target.range.lowerBound)
             ) { _ in true } == nil
-        guard isLast, part.range.upperBound < Dot.sequenceMax else { return }
-        try addStrays(of: log, part.key, in: part.range.upperBound + 1...Dot.sequenceMax, db)
+        guard isLast, target.range.upperBound < Dot.sequenceMax else { return }
+        try addOrphans(of: log, target.key, in: target.range.upperBound + 1...Dot.sequenceMax, db)
     }
 
     private mutating func findLogsWithoutCommits(_ snapshot: SQLiteSnapshot) throws {
@@ -170,45 +174,45 @@ struct SQLiteInspection {
                 let author = try snapshot.caches.author(db, key.author)
             else { continue }
             let log = LogName(scope: scope, author: author)
-            try addStrays(of: log, key, in: 1...Dot.sequenceMax, db)
+            try addOrphans(of: log, key, in: 1...Dot.sequenceMax, db)
         }
     }
 
     /// Finds corrupt log heads, and heads whose commit is lost.
     ///
     /// The head repeats the last commit's signed header, which may be its only other copy.
-    private mutating func lookAtEnds(_ snapshot: SQLiteSnapshot) throws {
+    private mutating func checkHeads(_ snapshot: SQLiteSnapshot) throws {
         let db = snapshot.db
-        var rotten: [LogKey] = []
+        var corrupt: [LogKey] = []
         var ends: [(key: LogKey, header: CommitHeader, signature: Signature)] = []
         try db.each("SELECT scope, author, frontier, header, signature, head, sum FROM log") {
             row in
             let key = LogKey(scope: row.int(0), author: row.int(1))
-            if Sums.isLog(key, row, from: 2),
+            if Checksums.isIntactHead(key, row, from: 2),
                 let header = try? CommitHeader(decoding: row.bytes(3)),
                 let signature = Signature(row.bytes(4))
             {
                 ends.append((key, header, signature))
             } else {
-                rotten.append(key)
+                corrupt.append(key)
             }
             return true
         }
-        for key in rotten {
+        for key in corrupt {
             guard let scope = try snapshot.caches.scope(db, key.scope),
                 let author = try snapshot.caches.author(db, key.author)
             else { continue }
-            damage.insert(.head(LogName(scope: scope, author: author)))
+            corruptItems.insert(.head(LogName(scope: scope, author: author)))
         }
         for (key, header, signature) in ends {
-            let lost = try lost(key, header, signature: signature, snapshot: snapshot)
+            let lost = try lostCommit(key, header, signature: signature, snapshot: snapshot)
             // A commit is deleted on purpose once its records are superseded and dropped.
             if let lost, !lost.proof.isEmpty { lostCommits.append(lost) }
         }
     }
 
     /// Finds lost first commits. Without its first commit, no peer accepts the rest of a log.
-    private mutating func lookAtBeginnings(_ snapshot: SQLiteSnapshot) throws {
+    private mutating func checkFirstCommits(_ snapshot: SQLiteSnapshot) throws {
         let rows = try snapshot.db.rows(
             """
             SELECT b.scope, b.author, b.header, b.signature FROM beginning AS b
@@ -223,14 +227,14 @@ struct SQLiteInspection {
         }
         for (key, header, signature) in rows {
             guard let header, let signature, header.first == 1 else { continue }
-            if let lost = try lost(key, header, signature: signature, snapshot: snapshot) {
+            if let lost = try lostCommit(key, header, signature: signature, snapshot: snapshot) {
                 lostCommits.append(lost)
             }
         }
     }
 
     /// Returns nil if an intact commit overlaps the header's range, or the header is not authentic.
-    private func lost(
+    private func lostCommit(
         _ key: LogKey, _ header: CommitHeader, signature: Signature, snapshot: SQLiteSnapshot
     ) throws -> LostCommit? {
         guard try snapshot.caches.key(snapshot.db, header.log) == key,
@@ -238,20 +242,20 @@ struct SQLiteInspection {
             header.isSigned(signature, in: snapshot.mesh)
         else { return nil }
         let ids = try snapshot.rows(of: header.log, in: header.range).map(\.id)
-        let isWhole = ids.count == header.count && CommitProof.root(of: ids) == header.root
+        let isComplete = ids.count == header.count && CommitProof.root(of: ids) == header.root
         return LostCommit(
             key: key, header: header, signature: signature,
-            proof: isWhole
+            proof: isComplete
                 ? CommitProof(allPresent: header.count) : CommitProof(noneOf: header),
-            parity: LeafParity(of: isWhole ? ids : [], count: header.count))
+            parity: LeafParity(of: isComplete ? ids : [], count: header.count))
     }
 
     /// Only live records count. No peer sends the commit of a superseded one again, so every pass
     /// would report it. If a revocation restores it, the next pass finds it.
-    private mutating func addStrays(
+    private mutating func addOrphans(
         of log: LogName, _ key: LogKey, in range: ClosedRange<UInt64>, _ db: Database
     ) throws {
-        let places = try db.rows(
+        let sequences = try db.rows(
             """
             SELECT sequence FROM record AS r WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ? AND gone IS NULL AND NOT EXISTS(
@@ -261,21 +265,24 @@ struct SQLiteInspection {
             """, .int(key.scope), .int(key.author), .sequence(range.lowerBound),
             .sequence(range.upperBound), .int(Int64(CommitHeader.recordsMax))
         ) { $0.sequence(0) }
-        for place in places { damage.insert(.commit(log, place...place)) }
+        for sequence in sequences { corruptItems.insert(.commit(log, sequence...sequence)) }
     }
 
     // MARK: Digests
 
     /// Whether the stored hashes of a commit's leaves and of their ancestors are correct.
-    private static func isDigested(_ part: Part, _ db: Database) throws -> Bool {
-        let log = part.key
+    private static func hasValidDigests(_ target: InspectedCommit, _ db: Database) throws -> Bool {
+        let log = target.key
         // Skip what will be recomputed: dirty leaves, their ancestors and the leftmost nodes.
         var dirty = Set<UInt64>(
-            try db.rows("SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: part.place) {
+            try db.rows(
+                "SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: target.logValues
+            ) {
                 $0.sequence(0)
             })
         let leaves =
-            DigestTree.leaf(of: part.range.lowerBound)...DigestTree.leaf(of: part.range.upperBound)
+            DigestTree.leaf(
+                of: target.range.lowerBound)...DigestTree.leaf(of: target.range.upperBound)
         for leaf in leaves
         where try !dirty.contains(leaf)
             && subtree(log, 0, index: leaf, db: db)
@@ -284,8 +291,8 @@ struct SQLiteInspection {
             return false
         }
         let frontier = try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", part.place[0],
-            part.place[1]
+            "SELECT frontier FROM log WHERE scope = ? AND author = ?", target.logValues[0],
+            target.logValues[1]
         ) { $0.sequence(0) }
         var indices = leaves
         for level in stride(
@@ -312,6 +319,7 @@ struct SQLiteInspection {
             .int(log.scope), .int(log.author), .int(Int64(level)), .sequence(index)
         ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
         guard let row else { return .zero }
-        return Sums.subtree(log, level, place: index, hash: row.hash) == row.sum ? row.hash : nil
+        return Checksums.subtree(log, level, index: index, hash: row.hash) == row.sum
+            ? row.hash : nil
     }
 }

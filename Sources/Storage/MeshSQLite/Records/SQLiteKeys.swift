@@ -78,15 +78,18 @@ extension SQLiteSnapshot {
                 let key = row.bytes(4)
                 let isNew = all.last?.key != key
                 if isNew, all.count == limit { return false }
-                let one = try verifier.record(row)
+                let verified = try verifier.record(row)
                 // A corrupt index may lead backwards, and the scan must still end.
-                if isNew, one?.held.record.kind == .delete, start.lexicographicallyPrecedes(key) {
+                if isNew, verified?.held.record.kind == .delete,
+                    start.lexicographicallyPrecedes(key)
+                {
                     resume = try skip(key)
                     if resume != nil { return false }
                 }
                 if isNew { all.append((key, [])) }
-                guard let one else { return true }
-                all[all.count - 1].versions.append((one.held, FeedPosition(column: one.arrival)))
+                guard let verified else { return true }
+                all[all.count - 1].versions.append(
+                    (verified.held, FeedPosition(column: verified.arrival)))
                 return true
             }
             comparison = ">"
@@ -94,13 +97,13 @@ extension SQLiteSnapshot {
         return all
     }
 
-    func contested(
+    func keysWithSiblings(
         in scope: Scope, after start: [UInt8], limit: Int
     ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
         guard let id = try caches.scopeID(db, scope) else { return ([], nil) }
         var keys: [[UInt8]] = []
         var last: [UInt8]?
-        var (seen, isCut) = (0, false)
+        var (seen, hasMore) = (0, false)
         // Answered from the index of keys alone.
         try db.each(
             """
@@ -112,11 +115,11 @@ extension SQLiteSnapshot {
                 if keys.last != key { keys.append(key) }
                 return true
             }
-            isCut = seen >= limit
-            if isCut { return false }
+            hasMore = seen >= limit
+            if hasMore { return false }
             (seen, last) = (seen + 1, key)
             return true
         }
-        return (keys, isCut ? last : nil)
+        return (keys, hasMore ? last : nil)
     }
 }

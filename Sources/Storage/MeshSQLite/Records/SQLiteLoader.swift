@@ -11,76 +11,76 @@ internal import MeshTrust
 /// Loads a `ReadSet`, the data that a transaction step has requested.
 ///
 /// SQLite runs in this process, so a loop of prepared statements needs no batching.
-struct SQLiteFacts {
+struct SQLiteLoader {
     private let snapshot: SQLiteSnapshot
-    private let answers: IdempotencyTable
+    private let responses: IdempotencyTable
     private let rows: VerifiedRows
     private var db: Database { snapshot.db }
 
     /// The writer passes the caches that it keeps between transactions.
     init(
-        _ snapshot: SQLiteSnapshot, answers: IdempotencyTable = IdempotencyTable(),
+        _ snapshot: SQLiteSnapshot, responses: IdempotencyTable = IdempotencyTable(),
         rows: VerifiedRows = VerifiedRows()
     ) {
-        (self.snapshot, self.answers, self.rows) = (snapshot, answers, rows)
+        (self.snapshot, self.responses, self.rows) = (snapshot, responses, rows)
     }
 
-    func facts(_ needs: Needs) throws -> Facts {
-        var facts = Facts()
-        facts.revoked = try snapshot.trust.revokedLogs(db)
-        try addKeys(needs, &facts)
-        for name in needs.families where facts.families[name] == nil {
-            facts.families[name] = try snapshot.family(name)
+    func load(_ reads: ReadSet) throws -> ReadResults {
+        var loaded = ReadResults()
+        loaded.revoked = try snapshot.trust.revokedLogs(db)
+        try addKeys(reads, &loaded)
+        for name in reads.families where loaded.families[name] == nil {
+            loaded.families[name] = try snapshot.family(name)
         }
-        try addCommits(needs, &facts)
-        for node in needs.certificates {
-            facts.certificates[node] = try snapshot.trust.certificates(of: node, db)
+        try addCommits(reads, &loaded)
+        for node in reads.certificates {
+            loaded.certificates[node] = try snapshot.trust.certificates(of: node, db)
         }
-        for node in needs.logsOf { facts.logsOf[node] = try logs(of: node) }
-        facts.emptyLogs = try needs.emptyLogs.filter { log in
+        for node in reads.logsOf { loaded.logsOf[node] = try logs(of: node) }
+        loaded.emptyLogs = try reads.emptyLogs.filter { log in
             try snapshot.caches.key(db, log).map { try SQLiteLogs.isEmpty($0, db) } ?? false
         }
-        for (log, range) in needs.undo { facts.undo[log] = try undone(by: log, range) }
-        for name in needs.kept { facts.kept[name] = try kept(of: name) }
-        if needs.undoShares { facts.undoShares = try undoShares() }
-        for (share, count) in needs.oldest.sorted(by: { $0.key.number < $1.key.number }) {
-            facts.oldest += try oldest(share, count)
+        for (log, range) in reads.undo { loaded.undo[log] = try superseded(by: log, range) }
+        for name in reads.superseded { loaded.superseded[name] = try superseded(of: name) }
+        if reads.undoShares { loaded.undoShares = try undoShares() }
+        for (share, count) in reads.oldest.sorted(by: { $0.key.number < $1.key.number }) {
+            loaded.oldest += try oldest(share, count)
         }
-        if needs.unproven > 0 { facts.unproven = try unproven(needs.unproven) }
-        for name in needs.idempotency {
-            if let answer = try answers.answer(named: name, db) { facts.idempotency[name] = answer }
+        if reads.unproven > 0 { loaded.unproven = try unproven(reads.unproven) }
+        for name in reads.idempotency {
+            if let entry = try responses.entry(named: name, db) { loaded.idempotency[name] = entry }
         }
-        for name in needs.marks { facts.marks[name] = try snapshot.mark(name) }
-        if needs.oldestAnswer { facts.oldestAnswer = try answers.oldestAnswer(db) }
-        for name in needs.losers {
-            let loser = try StoredLoser.read(name, snapshot.seal, db: db)
-            if loser.isKnown { facts.losers[name] = loser.message?.presentOffsets ?? [] }
+        for name in reads.metadata { loaded.metadata[name] = try snapshot.metadata(name) }
+        if reads.oldestOwnEntry { loaded.oldestOwnEntry = try responses.oldestOwnEntry(db) }
+        for name in reads.losers {
+            let loser = try StoredLoser.read(name, snapshot.cipher, db: db)
+            if loser.isKnown { loaded.losers[name] = loser.message?.presentOffsets ?? [] }
         }
-        try snapshot.addInventories(needs, &facts)
-        facts.damage = snapshot.damage
-        return facts
+        try snapshot.addInventories(reads, &loaded)
+        loaded.corruption = snapshot.corruptItems
+        return loaded
     }
 
-    private func addKeys(_ needs: Needs, _ facts: inout Facts) throws {
-        facts.keys.reserveCapacity(needs.keys.count)
-        let all = Array(needs.keys)
+    private func addKeys(_ reads: ReadSet, _ loaded: inout ReadResults) throws {
+        loaded.keys.reserveCapacity(reads.keys.count)
+        let all = Array(reads.keys)
         for start in stride(from: 0, to: all.count, by: AbsenceQuery.keysAtOnce) {
             let names = all[start...].prefix(AbsenceQuery.keysAtOnce)
             if try AbsenceQuery(db: snapshot.db, caches: snapshot.caches).areAbsent(names) {
-                for name in names { facts.keys[name] = [] }
+                for name in names { loaded.keys[name] = [] }
             } else {
-                try addVersions(of: names, &facts)
+                try addVersions(of: names, &loaded)
             }
         }
     }
 
-    private func addVersions(of names: ArraySlice<KeyName>, _ facts: inout Facts) throws {
+    private func addVersions(of names: ArraySlice<KeyName>, _ loaded: inout ReadResults) throws {
         for name in names {
             let versions: [HeldVersion] = try rows.versions(of: name, in: snapshot)
-            facts.keys[name] = versions
+            loaded.keys[name] = versions
             var last: NodeID?
             func add(_ node: NodeID) throws {
-                if node != last { try addFamily(name.scope, node, facts: &facts) }
+                if node != last { try addFamily(name.scope, node, loaded: &loaded) }
                 last = node
             }
             for version in versions {
@@ -90,49 +90,49 @@ struct SQLiteFacts {
         }
     }
 
-    private func addFamily(_ scope: Scope, _ node: NodeID, facts: inout Facts) throws {
-        let name = FamilyName(scope: scope, node: node)
-        if facts.families[name] == nil { facts.families[name] = try snapshot.family(name) }
+    private func addFamily(_ scope: Scope, _ node: NodeID, loaded: inout ReadResults) throws {
+        let name = LogFamilyID(scope: scope, node: node)
+        if loaded.families[name] == nil { loaded.families[name] = try snapshot.family(name) }
     }
 
-    private func addCommits(_ needs: Needs, _ facts: inout Facts) throws {
-        for (log, ranges) in needs.commits {
-            facts.commits[log] = try commits(of: log, ranges, withRows: true)
+    private func addCommits(_ reads: ReadSet, _ loaded: inout ReadResults) throws {
+        for (log, ranges) in reads.commits {
+            loaded.commits[log] = try commits(of: log, ranges, withRows: true)
         }
-        for (log, ranges) in needs.proofs {
-            facts.commits[log] = try commits(of: log, ranges, withRows: false)
+        for (log, ranges) in reads.proofs {
+            loaded.commits[log] = try commits(of: log, ranges, withRows: false)
         }
-        for log in needs.lastCommits {
-            facts.lastCommits[log] = try snapshot.verifier.lastCommit(of: log)
-            facts.ends[log] = try snapshot.end(of: log).map { ($0.header, $0.signature) }
+        for log in reads.lastCommits {
+            loaded.lastCommits[log] = try snapshot.verifier.lastCommit(of: log)
+            loaded.ends[log] = try snapshot.end(of: log).map { ($0.header, $0.signature) }
         }
-        for (log, ranges) in needs.records {
+        for (log, ranges) in reads.records {
             var all: [(held: HeldVersion, isLive: Bool)] = []
             let headers =
-                (facts.commits[log] ?? []).map(\.header)
-                + [facts.ends[log]?.header].compactMap(\.self)
-            for range in Self.joined(ranges, headers) {
+                (loaded.commits[log] ?? []).map(\.header)
+                + [loaded.ends[log]?.header].compactMap(\.self)
+            for range in Self.extended(ranges, headers) {
                 all += try snapshot.verifier.records(of: log, in: range).map {
                     ($0.held, $0.isLive)
                 }
             }
-            facts.records[log] = all
+            loaded.records[log] = all
         }
-        for (log, places) in needs.gaps {
-            facts.gaps[log] = try places.sorted().map { place in
+        for (log, sequences) in reads.gaps {
+            loaded.gaps[log] = try sequences.sorted().map { sequence in
                 CommitGap(
-                    before: try snapshot.verifier.nearest(to: place, of: log, isBefore: true),
-                    after: try snapshot.verifier.nearest(to: place, of: log, isBefore: false))
+                    before: try snapshot.verifier.nearest(to: sequence, of: log, isBefore: true),
+                    after: try snapshot.verifier.nearest(to: sequence, of: log, isBefore: false))
             }
         }
     }
 
     /// Extends ranges to cover the commits that overlap them, and merges those that touch.
-    private static func joined(
+    private static func extended(
         _ ranges: [ClosedRange<UInt64>], _ commits: [CommitHeader]
     ) -> [ClosedRange<UInt64>] {
         let ranges = merged(ranges)
-        let reaching = commits.map(\.range).filter { one in ranges.contains { $0.overlaps(one) } }
+        let reaching = commits.map(\.range).filter { span in ranges.contains { $0.overlaps(span) } }
         return merged(ranges + reaching)
     }
 
@@ -176,7 +176,9 @@ struct SQLiteFacts {
         ) { row in
             Scope(row.text(0)).map {
                 (
-                    LogName(scope: $0, author: Author(node: node, life: Life(row.bits(1)))),
+                    LogName(
+                        scope: $0,
+                        author: Author(node: node, generation: WriterGeneration(row.bits(1)))),
                     row.sequence(2)
                 )
             }
@@ -184,32 +186,34 @@ struct SQLiteFacts {
         return Dictionary(rows.compactMap(\.self), uniquingKeysWith: max)
     }
 
-    private func undone(by log: LogName, _ range: ClosedRange<UInt64>) throws -> [KeptVersion] {
+    private func superseded(by log: LogName, _ range: ClosedRange<UInt64>) throws -> [ScopedVersion]
+    {
         guard let key = try snapshot.caches.key(db, log) else { return [] }
         return try snapshot.verifier.records(
             """
             WHERE by_author = ? AND scope = ? AND by_sequence BETWEEN ? AND ? AND gone IS NOT NULL
             """, .int(key.author), .int(key.scope), .sequence(range.lowerBound),
             .sequence(range.upperBound)
-        ).map { KeptVersion(scope: $0.log.scope, held: $0.held) }
+        ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
     }
 
-    private func kept(of name: FamilyName) throws -> [KeptVersion] {
-        var all: [KeptVersion] = []
-        for life in try snapshot.family(name).heads.all.keys.sorted() {
-            let log = LogName(scope: name.scope, author: Author(node: name.node, life: life))
+    private func superseded(of name: LogFamilyID) throws -> [ScopedVersion] {
+        var all: [ScopedVersion] = []
+        for generation in try snapshot.family(name).heads.all.keys.sorted() {
+            let log = LogName(
+                scope: name.scope, author: Author(node: name.node, generation: generation))
             guard let key = try snapshot.caches.key(db, log) else { continue }
             all += try snapshot.verifier.records(
                 "WHERE scope = ? AND author = ? AND gone IS NOT NULL", .int(key.scope),
                 .int(key.author)
-            ).map { KeptVersion(scope: $0.log.scope, held: $0.held) }
+            ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
         }
         return all
     }
 
     /// Scans the superseded records once. `SQLiteChanges` then keeps the cached totals current.
     private func undoShares() throws -> [UndoShare: UndoUsage] {
-        if let known = snapshot.caches.undoShares { return known }
+        if let cached = snapshot.caches.undoShares { return cached }
         var shares: [UndoShare: UndoUsage] = [:]
         try db.each(
             """
@@ -226,20 +230,21 @@ struct SQLiteFacts {
         return shares
     }
 
-    private func oldest(_ share: UndoShare, _ count: Int) throws -> [KeptPlace] {
-        var all: [KeptPlace] = []
+    private func oldest(_ share: UndoShare, _ count: Int) throws -> [SupersededRow] {
+        var all: [SupersededRow] = []
         try db.each(
             """
             SELECT \(RowVerifier.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
             ORDER BY gone LIMIT ?
             """, list: [.int(share.number), .int(Int64(count))]
         ) { row in
-            if let one = try snapshot.verifier.record(row) {
+            if let record = try snapshot.verifier.record(row) {
                 all.append(
-                    KeptPlace(
-                        log: one.log, sequence: one.held.dot.sequence, id: one.held.id,
-                        share: share, byteCount: snapshot.seal.storedByteCount(one.bytes.count),
-                        stamp: one.held.record.stamp))
+                    SupersededRow(
+                        log: record.log, sequence: record.held.dot.sequence, id: record.held.id,
+                        share: share,
+                        byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
+                        stamp: record.held.record.stamp))
             }
             return true
         }
@@ -247,12 +252,12 @@ struct SQLiteFacts {
     }
 
     /// Live records, other than counter cells, whose signed commit is corrupt or lost.
-    private func unproven(_ limit: Int) throws -> [KeptVersion] {
+    private func unproven(_ limit: Int) throws -> [ScopedVersion] {
         try snapshot.verifier.records(
             """
             WHERE gone IS NULL AND merge <> ? AND (scope, author, sequence) IN
                 (SELECT scope, author, sequence FROM damage) LIMIT ?
             """, .int(Int64(MergeKind.counter.rawValue)), .int(Int64(limit))
-        ).map { KeptVersion(scope: $0.log.scope, held: $0.held) }
+        ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
     }
 }

@@ -9,13 +9,13 @@ internal import MeshStore
 /// a summary, which is a commit that states where a server's earlier logs end.
 enum SQLiteLogs {
     /// The intact summaries of a scope.
-    static func seals(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
+    static func summaries(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
         // Summaries have the highest generations (`life`), which are negative as signed integers.
         try db.rows(
             """
             SELECT log.author FROM log JOIN author ON author.id = log.author
             WHERE log.scope = ? AND life BETWEEN ? AND -1
-            """, .int(scope), .bits(Life.firstSeal.value)
+            """, .int(scope), .bits(WriterGeneration.firstSummary.value)
         ) { LogKey(scope: scope, author: $0.int(0)) }.compactMap { try lastHeader(of: $0, db) }
     }
 
@@ -24,7 +24,10 @@ enum SQLiteLogs {
         try db.first(
             "SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?",
             .int(log.scope), .int(log.author)
-        ) { Sums.isLog(log, $0, from: 0) ? try? CommitHeader(decoding: $0.bytes(1)) : nil }
+        ) {
+            Checksums.isIntactHead(log, $0, from: 0)
+                ? try? CommitHeader(decoding: $0.bytes(1)) : nil
+        }
         .flatMap(\.self)
     }
 

@@ -20,7 +20,7 @@ extension SQLiteSnapshot {
             """
         ) { row in
             try verifier.record(row).map {
-                .came($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
+                .added($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
             }
         }
         try page.read(
@@ -32,14 +32,15 @@ extension SQLiteSnapshot {
         ) { row in
             guard let scope = Scope(row.text(1)), let key = try? RecordKey(validating: row.bytes(2))
             else { return nil }
-            return .went(KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
+            return .removed(
+                KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
         }
         return page.entries
     }
 
-    func mark(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
+    func metadata(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
 
-    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
         try db.first(
             """
             SELECT max(arrival) FROM
@@ -48,7 +49,7 @@ extension SQLiteSnapshot {
         ) { $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)) }.flatMap(\.self)
     }
 
-    func firstTold(
+    func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int) {
         guard let key = try caches.key(db, log) else { return (nil, 0) }
@@ -74,13 +75,13 @@ extension SQLiteSnapshot {
         // A cursor past the end of its epoch has seen changes that were lost, so it is refused.
         let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).arrival
         guard position.column <= end else { return nil }
-        let isBound = position.column == end || epochs.contains { $0.start == position.column }
-        return try isBound || isTrace(position) ? position : nil
+        let isBoundary = position.column == end || epochs.contains { $0.start == position.column }
+        return try isBoundary || hasRow(position) ? position : nil
     }
 
     /// Whether any row has this feed position. If none has, the cursor may belong to a history that
     /// was lost when the host was restored from a snapshot.
-    private func isTrace(_ position: FeedPosition) throws -> Bool {
+    private func hasRow(_ position: FeedPosition) throws -> Bool {
         let number = SQLValue.sequence(position.column)
         return try db.first(
             """
@@ -101,15 +102,15 @@ extension SQLiteSnapshot {
             "SELECT scope, node, life, frontier FROM log JOIN author ON author.id = log.author"
         ) { row in
             guard let node: NodeID = row.fixed(1) else { return true }
-            let author = Author(node: node, life: Life(row.bits(2)))
+            let author = Author(node: node, generation: WriterGeneration(row.bits(2)))
             ends[row.int(0), default: []].append(Dot(author: author, sequence: row.sequence(3)))
             return true
         }
         var known: [Scope: UInt64] = [:]
         for (id, ends) in ends {
-            let hasSeals = ends.contains(where: \.author.life.isSeal)
-            let seals = hasSeals ? try SQLiteLogs.seals(in: id, db) : []
-            let count = ComparedLogs.knownCount(ends: ends, seals: seals)
+            let hasSummaries = ends.contains(where: \.author.generation.isSummary)
+            let summaries = hasSummaries ? try SQLiteLogs.summaries(in: id, db) : []
+            let count = ComparedLogs.knownCount(ends: ends, summaries: summaries)
             if count > 0, let scope = try caches.scope(db, id) { known[scope] = count }
         }
         return known
@@ -117,7 +118,7 @@ extension SQLiteSnapshot {
 
     func liveCount(in scope: Scope) throws -> Int {
         guard let id = try caches.scopeID(db, scope) else { return 0 }
-        return try Tally.live(in: id, db)
+        return try LiveCounts.live(in: id, db)
     }
 
     func holeCount(in scope: Scope?) throws -> Int {
@@ -157,7 +158,7 @@ extension SQLiteSnapshot {
             ORDER BY number LIMIT ?
             """, .fixed(node), .sequence(number), .int(Int64(limit))
         ) { row in
-            (row.sequence(0), try? CommitsMessage(decoding: seal.opened(row.bytes(1))))
+            (row.sequence(0), try? CommitsMessage(decoding: cipher.decrypted(row.bytes(1))))
         }
     }
 
@@ -168,7 +169,7 @@ extension SQLiteSnapshot {
 
     func revocations() throws -> [Revocation] { try trust.revocations(db) }
 
-    func retired() throws -> [NodeID] { try trust.retired(db) }
+    func retiredNodes() throws -> [NodeID] { try trust.retiredNodes(db) }
 
     func retiredCertificates() throws -> [Certificate] { try trust.retiredCertificates(db) }
 

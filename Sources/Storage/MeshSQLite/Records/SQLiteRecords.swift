@@ -19,12 +19,12 @@ internal import Synchronization
 package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// The data directory's lock keeps other processes out, so every commit passes here.
     package let notifier: CommitNotifier = CommitNotifier()
-    package let readers = Readers(count: 8)
+    package let readers = ReaderPool(count: 8)
     private let pool: DatabasePool
     private let ballast: Ballast
-    private let watch: PageWatch
+    private let monitor: PageMonitor
     private let trust: TrustDirectory
-    private let seal: RowSeal
+    private let cipher: RowCipher
     /// Where transactions run; nil for the caller's thread.
     private let queue: DispatchQueue?
     private let writer: Mutex<Writer>
@@ -45,32 +45,32 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// - Parameter hasThread: Whether transactions run on their own thread. The simulator runs them
     ///   on the caller's, so that the batching of jobs is deterministic.
     package init(
-        path: String, trust: TrustDirectory, seal: StorageSeal? = nil, hasThread: Bool = true,
+        path: String, trust: TrustDirectory, cipher: StorageCipher? = nil, hasThread: Bool = true,
         history: SchemaHistory = .released, isReadOnly: Bool = false
     ) throws(StoreError) {
-        self.seal = RowSeal(seal)
+        self.cipher = RowCipher(cipher)
         queue = hasThread ? DispatchQueue(label: "mesh.store.writer") : nil
         do {
             try SchemaProbe.check(path, history: history)
             ballast = Ballast(path: path + "-ballast")
-            watch = try PageLayer.watch(path)
+            monitor = try ChecksumVFS.monitor(path)
             let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
-            watch.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
+            monitor.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
             pool = try ballast.opening {
                 // Four each serve tasks, long API reads, and work queues with event loops.
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
             try Schema.prepare(pool, history, path: path)
-            try self.seal.match(pool, path)
-            ballast.keep()
+            try self.cipher.verifyKey(pool, path)
+            ballast.reserve()
             self.trust = trust
             writer = Mutex(Writer())
         } catch { throw StoreError(translating: error) }
     }
 
     /// Makes the next transaction measure the free space.
-    func forgetFreeSpace() { writer.withLock { $0.reserve?.invalidate() } }
+    func invalidateFreeSpace() { writer.withLock { $0.reserve?.invalidate() } }
 
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
@@ -80,7 +80,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     // MARK: The lease
 
-    package func lease(
+    package func acquireLease(
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try guarded { try takeOver(start) }
@@ -90,12 +90,12 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try writer.withLock { writer in
-            try pool.look(StructureCheck.atStart)
+            try pool.read(StructureCheck.atStart)
             let lease: WriterLease
             do {
-                lease = try pool.change { db in
-                    if try !Tally.isKept(db) { try Tally.recount(db) }
-                    let lease = try SQLiteStart.judge(db, start)
+                lease = try pool.write { db in
+                    if try !LiveCounts.hasCounts(db) { try LiveCounts.recount(db) }
+                    let lease = try SQLiteStart.nextLease(db, start)
                     try SQLiteStart.save(lease, db)
                     _ = try SQLiteStart.hashCounterKeys(db)
                     return lease
@@ -105,17 +105,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 let failure = StoreError(translating: error)
                 let isExpected: Bool = pool.isReadOnly && failure.isWriteRefusal
                 guard failure == .diskFull || isExpected else { throw failure }
-                lease = try pool.look { try SQLiteStart.judge($0, start) }
+                lease = try pool.read { try SQLiteStart.nextLease($0, start) }
                 writer.unsaved = lease
             }
-            writer.changes = try pool.look { db in
+            writer.changes = try pool.read { db in
                 SQLiteChanges(
                     try StoredCounters.read(db),
                     dirty: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
-                    trust: trust, seal: seal, keepsTombstoneRuns: true)
+                    trust: trust, cipher: cipher, keepsTombstoneRuns: true)
             }
             writer.lease = lease.number
-            try pool.look { try writer.changes?.answers.load($0) }
+            try pool.read { try writer.changes?.responses.load($0) }
             return lease
         }
     }
@@ -124,10 +124,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     package func perform(
         _ transaction: RecordTransaction, under lease: WriterLease,
-        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+        done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void
     ) {
         let work = { @Sendable in
-            let result: Result<Committed, StoreError>
+            let result: Result<CommittedTransaction, StoreError>
             do {
                 result = .success(try self.guarded { try self.perform(transaction, lease) })
             } catch {
@@ -143,35 +143,37 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     private func perform(
         _ transaction: RecordTransaction, _ lease: WriterLease
-    ) throws -> Committed {
+    ) throws -> CommittedTransaction {
         let reserve = writer.withLock {
             $0.reserve?.isScarceForTransaction() == true ? $0.reserve : nil
         }
         if reserve?.isLogTooLong == true { checkpointIfPossible() }
         return try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
-            if watch.isFenced, let found = corruptionGuard.load()?.corruption { throw found.error }
+            if monitor.isFenced, let found = corruptionGuard.load()?.corruption {
+                throw found.error
+            }
             guard writer.lease == lease.number else { throw StoreError.leaseLost }
             defer { writer.reserve?.noteWritten(exchange(&changes.insertedBytes, with: 0)) }
             let before = changes.counters
             do {
-                let committed = try pool.change { db in
+                let committed = try pool.write { db in
                     if let unsaved = writer.unsaved {
                         try SQLiteStart.save(unsaved, db)
-                        if try SQLiteStart.hashCounterKeys(db) { changes.answers = .init() }
+                        if try SQLiteStart.hashCounterKeys(db) { changes.responses = .init() }
                     }
                     let committed = try run(transaction, changes, db: db)
                     if changes.hasApplicationRecords { try reserve?.check(db) }
                     return committed
                 }
-                changes.answers.didCommit()
+                changes.responses.didCommit()
                 try corruptionGuard.load()?.checkPaths()
                 corruptionGuard.load()?.markLog()
                 writer.unsaved = nil
                 changes.trim()
                 return committed
             } catch {
-                changes.forget(before)
+                changes.invalidate(before)
                 throw error
             }
         }
@@ -179,90 +181,97 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     private func run(
         _ transaction: RecordTransaction, _ changes: SQLiteChanges, db: Database
-    ) throws -> Committed {
+    ) throws -> CommittedTransaction {
         var transaction = transaction
-        var needs = transaction.begin()
-        var damage: Set<Damage> = []
+        var reads = transaction.begin()
+        var corruptItems: Set<CorruptItem> = []
         let before = changes.counters.arrival
         changes.begin(wall: transaction.input.wall)
         try trust.prepareForWriting(db)
         while true {
-            let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
-            var facts = try SQLiteFacts(snapshot, answers: changes.answers, rows: changes.verified)
-                .facts(needs)
-            if let missed = snapshot.verifier.missed { try StructureCheck.checkAbsent(missed, db) }
-            facts.undoUsage = changes.counters.undo
-            damage.formUnion(facts.damage)
-            switch transaction.resume(facts) {
+            let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, cipher: cipher)
+            var loaded = try SQLiteLoader(
+                snapshot, responses: changes.responses, rows: changes.verified
+            )
+            .load(reads)
+            if let missed = snapshot.verifier.firstUnindexed {
+                try StructureCheck.checkAbsent(missed, db)
+            }
+            loaded.undoUsage = changes.counters.undo
+            corruptItems.formUnion(loaded.corruption)
+            switch transaction.resume(loaded) {
             case .more(let list, let more):
                 try changes.apply(list, db)
-                needs = more
-            case .done(let list, var conclusion):
+                reads = more
+            case .done(let list, var result):
                 try changes.apply(list, db)
                 try changes.updateTombstoneRuns(db)
-                try changes.answers.trim(db)
-                conclusion.counts.recordsRevoked = changes.takeCutCount()
-                conclusion.counts.losersDropped = changes.takeLosersDropped()
-                changes.note(stamp: conclusion.stamp)
+                try changes.responses.trim(db)
+                result.counts.recordsRevoked = changes.takeRevokedCount()
+                result.counts.losersDropped = changes.takeLosersDropped()
+                changes.note(stamp: result.stamp)
                 let hasChanged =
-                    changes.counters.arrival != before || conclusion.epoch != nil
+                    changes.counters.arrival != before || result.epoch != nil
                 if hasChanged || !list.isEmpty { try changes.save(db) }
-                return Committed(
-                    conclusion: conclusion, feed: FeedPosition(column: changes.counters.arrival),
-                    hasChanged: hasChanged, damage: damage)
+                return CommittedTransaction(
+                    outcome: result, feed: FeedPosition(column: changes.counters.arrival),
+                    hasChanged: hasChanged, corruptItems: corruptItems)
             }
         }
     }
 
     package func inspect(
-        after place: ScrubCursor, limit: Int
-    ) throws -> (damage: Set<Damage>, isMended: Bool) {
-        func look() throws -> SQLiteInspection {
-            try pool.look { db in
-                let snapshot = SQLiteSnapshot(db, caches: SQLiteCaches(), trust: trust, seal: seal)
-                return try SQLiteInspection(snapshot, after: place, limit: limit)
+        after cursor: ScrubCursor, limit: Int
+    ) throws -> (damage: Set<CorruptItem>, isRepaired: Bool) {
+        func scan() throws -> SQLiteInspection {
+            try pool.read { db in
+                let snapshot = SQLiteSnapshot(
+                    db, caches: SQLiteCaches(), trust: trust, cipher: cipher)
+                return try SQLiteInspection(snapshot, after: cursor, limit: limit)
             }
         }
         return try guarded {
-            var found = try look()
+            var found = try scan()
             let lost = found.lostCommits
             if !lost.isEmpty {
-                try mend { db in for one in lost { try SQLiteMending.restore(one, db) } }
-                found = try look()
+                try repair { db in for commit in lost { try SQLiteRepair.restore(commit, db) } }
+                found = try scan()
             }
-            if found.areDigestsWrong { try mend(SQLiteMending.forgetDigests) }
-            if found.areRunsWrong { try mend { try TombstoneBackfill(resetting: $0).save($0) } }
-            return (found.damage, !lost.isEmpty || found.areDigestsWrong || found.areRunsWrong)
+            if found.areDigestsWrong { try repair(SQLiteRepair.resetDigests) }
+            if found.areRunsWrong { try repair { try TombstoneBackfill(resetting: $0).save($0) } }
+            return (
+                found.corruptItems, !lost.isEmpty || found.areDigestsWrong || found.areRunsWrong
+            )
         }
     }
 
     /// Evicts unused pages from SQLite's caches, without waiting.
-    package func forgetPages() { pool.releaseMemory() }
+    package func evictPages() { pool.releaseMemory() }
 
     /// How many page reads have failed their checksum.
-    package var rottenPageCount: Int { watch.failureCount }
+    package var corruptPageCount: Int { monitor.failureCount }
 
-    package var diskCalls: DiskCalls { watch.calls }
+    package var diskCalls: DiskCalls { monitor.calls }
 
     /// Translates errors, and reports corruption to the guard so that the database is rebuilt.
     private func guarded<T>(_ body: () throws -> T) throws -> T {
-        do { return try body() } catch let refusal as SyncRefusal { throw refusal } catch {
+        do { return try body() } catch let refusal as SyncViolation { throw refusal } catch {
             let failure = StoreError(translating: error)
             corruptionGuard.load()?.note(failure)
             throw failure
         }
     }
 
-    private func mend(_ body: (Database) throws -> Void) throws {
+    private func repair(_ body: (Database) throws -> Void) throws {
         try writer.withLock { writer in
-            try pool.change(body)
-            if let counters = writer.changes?.counters { writer.changes?.forget(counters) }
+            try pool.write(body)
+            if let counters = writer.changes?.counters { writer.changes?.invalidate(counters) }
         }
     }
 
-    package func keep(_ certificate: Certificate) throws {
+    package func save(_ certificate: Certificate) throws {
         try guarded {
-            try writer.withLock { _ in try pool.change { db in try trust.keep(certificate, db) } }
+            try writer.withLock { _ in try pool.write { db in try trust.save(certificate, db) } }
         }
     }
 
@@ -275,14 +284,14 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 corruptionGuard.load()?.corruption == nil
             else { return false }
             defer { corruptionGuard.load()?.markLog() }
-            do { return try guarded { try pool.change { try step(changes, $0) } } } catch {
-                changes.forget(changes.counters)
+            do { return try guarded { try pool.write { try step(changes, $0) } } } catch {
+                changes.invalidate(changes.counters)
                 throw error
             }
         }
     }
 
-    func checkpoint(_ kind: LogCheckpoint, timeoutMilliseconds: Int32 = 0) throws {
+    func checkpoint(_ kind: WALCheckpoint, timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
             defer { corruptionGuard.load()?.markLog() }
             if kind == .truncate { try corruptionGuard.load()?.unmarkLog() }
@@ -295,17 +304,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     /// A busy reader or a full disk only postpones it, and corruption shows in the guard.
-    func checkpointIfPossible(_ kind: LogCheckpoint = .truncate) {
+    func checkpointIfPossible(_ kind: WALCheckpoint = .truncate) {
         guard let reserve = writer.withLock({ $0.reserve }),
-            !reserve.isScarce || (try? guarded { try pool.look(reserve.allowsCheckpoint) }) == true
+            !reserve.isScarce || (try? guarded { try pool.read(reserve.allowsCheckpoint) }) == true
         else { return }
         try? checkpoint(kind)
     }
 
     /// Lends the writing connection, outside any transaction, while all other writes wait.
-    func withWriter<T: Sendable>(_ body: (Database, PageWatch) throws -> T) throws -> T {
+    func withWriter<T: Sendable>(_ body: (Database, PageMonitor) throws -> T) throws -> T {
         try writer.withLock { _ in
-            try guarded { try pool.withWriter { try body($0, watch) } }
+            try guarded { try pool.withWriter { try body($0, monitor) } }
         }
     }
 
@@ -324,7 +333,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             do {
                 try guarded {
                     try pool.withWriter {
-                        try LogCheckpoint.copy.run(on: $0, timeoutMilliseconds: 20)
+                        try WALCheckpoint.copy.run(on: $0, timeoutMilliseconds: 20)
                     }
                 }
             } catch let error as StoreError where error.isBusy { return nil }
@@ -344,39 +353,40 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         pool.close()
         corruptionGuard.load()?.detach()
         // Reserve the space that the write-ahead log has freed for the next start.
-        ballast.keep()
+        ballast.reserve()
     }
 
     // MARK: Reading
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try guarded {
-            try pool.look { db in
+            try pool.read { db in
                 try body(
-                    SQLiteSnapshot(db, caches: SQLiteCaches(reader: db), trust: trust, seal: seal))
+                    SQLiteSnapshot(
+                        db, caches: SQLiteCaches(reader: db), trust: trust, cipher: cipher))
             }
         }
     }
 
-    package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+    package func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         try guarded {
-            let digests = try upToDate()
-            return try pool.look { db in
+            let digests = try refreshedDigests()
+            return try pool.read { db in
                 try body(
                     SQLiteSnapshot(
-                        db, caches: SQLiteCaches(reader: db), trust: trust, seal: seal,
+                        db, caches: SQLiteCaches(reader: db), trust: trust, cipher: cipher,
                         digests: digests))
             }
         }
     }
 
     /// Brings the digests up to date with the records; cheap where nothing changed.
-    private func upToDate() throws -> SQLiteDigests {
+    private func refreshedDigests() throws -> SQLiteDigests {
         try writer.withLock { writer in
             let dirtyCount = writer.changes?.dirty.count ?? 1
             return try digests.withLock { digests in
                 if try digests.update(in: pool, dirtyCount: dirtyCount) {
-                    writer.changes?.forgetDirty()
+                    writer.changes?.clearDirty()
                 }
                 return digests
             }
@@ -384,8 +394,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall.
-    package func catchUp() throws {
+    package func runDeferredWork() throws {
         let dirty = writer.withLock { $0.changes?.dirty.count ?? 0 }
-        if dirty > StoreLimits.dirtyLeaves { try consult { _ in } }
+        if dirty > StoreLimits.dirtyLeaves { try readDigests { _ in } }
     }
 }

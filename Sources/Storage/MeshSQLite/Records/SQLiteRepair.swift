@@ -9,9 +9,9 @@ internal import MeshStore
 
 /// Restores what can be derived from other rows: digest trees, and the first and last commit of a
 /// log. Structural corruption is left to `DatabaseRebuild`.
-enum SQLiteMending {
+enum SQLiteRepair {
     /// Discards every Merkle tree, so that it is recomputed from the records on its next use.
-    static func forgetDigests(_ db: Database) throws {
+    static func resetDigests(_ db: Database) throws {
         try db.run("DELETE FROM node")
         try db.run(
             """
@@ -27,13 +27,13 @@ enum SQLiteMending {
         parity: LeafParity, of key: LogKey, db: Database
     ) throws {
         let (bytes, proof, parity) = (header.encoded, proof.encoded, parity.stored)
-        let sum = Sums.batch(
+        let checksum = Checksums.commit(
             key, header.first, last: header.last, header: bytes, signature: signature.bytes,
             proof: proof, parity: parity)
         try db.run(
             "INSERT OR REPLACE INTO batch VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
             .int(key.author), .sequence(header.first), .sequence(header.last), .bytes(bytes),
-            .bytes(signature.bytes), .bytes(proof), .bytes(parity), .bits(sum))
+            .bytes(signature.bytes), .bytes(proof), .bytes(parity), .bits(checksum))
         guard header.first == 1 else { return }
         try db.run(
             "INSERT OR REPLACE INTO beginning VALUES(?, ?, ?, ?)", .int(key.scope),
@@ -45,9 +45,9 @@ enum SQLiteMending {
         let (key, header) = (lost.key, lost.header)
         try write(header, lost.signature, proof: lost.proof, parity: lost.parity, of: key, db: db)
         if lost.proof.isEmpty {
-            try doubt(key, header.range, db: db)
+            try markUnproven(key, header.range, db: db)
         } else {
-            try fill(key, header.range, db: db)
+            try clearHoles(key, header.range, db: db)
         }
         for leaf in DigestTree.leaf(of: header.first)...DigestTree.leaf(of: header.last) {
             try db.run(
@@ -57,7 +57,7 @@ enum SQLiteMending {
     }
 
     /// Excludes the live records in a range from the digests, so that a peer resends their commit.
-    static func doubt(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
+    static func markUnproven(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             """
             INSERT OR IGNORE INTO damage SELECT scope, author, sequence FROM record
@@ -67,7 +67,7 @@ enum SQLiteMending {
     }
 
     /// Removes a range from the sequence numbers that have to be refetched.
-    static func fill(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
+    static func clearHoles(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
             .int(log.scope), .int(log.author), .sequence(range.lowerBound),

@@ -14,25 +14,25 @@ final class SQLiteSnapshot: RecordSnapshot {
     let caches: SQLiteCaches
     let trust: TrustDirectory
     let mesh: MeshID
-    let seal: RowSeal
+    let cipher: RowCipher
     var inventories: InventoryCache { trust.inventories }
     let digests: SQLiteDigests
     let verifier: RowVerifier
     private(set) lazy var logHeads: LogHeadReader = LogHeadReader(
         db, caches: caches, verifier: verifier, mesh: mesh)
-    var damage: Set<Damage> { verifier.damage }
+    var corruptItems: Set<CorruptItem> { verifier.corruptItems }
 
     init(
-        _ db: Database, caches: SQLiteCaches, trust: TrustDirectory, seal: RowSeal,
+        _ db: Database, caches: SQLiteCaches, trust: TrustDirectory, cipher: RowCipher,
         digests: SQLiteDigests = SQLiteDigests()
     ) {
         self.db = db
         self.caches = caches
         self.trust = trust
-        self.seal = seal
+        self.cipher = cipher
         self.digests = digests
         mesh = trust.root.meshID
-        verifier = RowVerifier(db, caches: caches, trust: trust, seal: seal)
+        verifier = RowVerifier(db, caches: caches, trust: trust, cipher: cipher)
     }
 
     // MARK: Records
@@ -41,7 +41,7 @@ final class SQLiteSnapshot: RecordSnapshot {
         try verifier.records(of: log, in: range).map {
             StoredRow(
                 $0.held, bytes: $0.bytes, isLive: $0.isLive,
-                position: FeedPosition(column: $0.gone ?? $0.arrival))
+                position: FeedPosition(column: $0.supersededAt ?? $0.arrival))
         }
     }
 
@@ -83,10 +83,12 @@ final class SQLiteSnapshot: RecordSnapshot {
     }
 
     func commits(
-        afterScrub place: ScrubCursor, limit: Int
+        afterScrub cursor: ScrubCursor, limit: Int
     ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
-        guard place.numbers.count == 3 else { return ([], nil) }
-        let (scope, author) = (Int64(clamping: place.numbers[0]), Int64(clamping: place.numbers[1]))
+        guard cursor.numbers.count == 3 else { return ([], nil) }
+        let (scope, author) = (
+            Int64(clamping: cursor.numbers[0]), Int64(clamping: cursor.numbers[1])
+        )
         var commits: [HeldCommit] = []
         var walked: [ScrubCursor] = []
         var (records, isFull) = (0, false)
@@ -95,7 +97,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             SELECT \(RowVerifier.commitColumns), scope, author FROM batch
             WHERE (scope, author, first) > (?, ?, ?) ORDER BY scope, author, first LIMIT ?
             """,
-            list: [.int(scope), .int(author), .sequence(place.numbers[2]), .int(Int64(limit))]
+            list: [.int(scope), .int(author), .sequence(cursor.numbers[2]), .int(Int64(limit))]
         ) { row in
             let key = LogKey(scope: row.int(7), author: row.int(8))
             walked.append(
@@ -112,8 +114,8 @@ final class SQLiteSnapshot: RecordSnapshot {
         }
         // A corrupt row may hold any key, so make sure that the cursor only moves forwards.
         let last = walked.max { $0.numbers.lexicographicallyPrecedes($1.numbers) }
-        let goesOn = last.map { place.numbers.lexicographicallyPrecedes($0.numbers) } ?? false
-        return (commits, isFull && goesOn ? last : nil)
+        let hasAdvanced = last.map { cursor.numbers.lexicographicallyPrecedes($0.numbers) } ?? false
+        return (commits, isFull && hasAdvanced ? last : nil)
     }
 
     // MARK: Logs
@@ -133,17 +135,17 @@ final class SQLiteSnapshot: RecordSnapshot {
         try logHeads.heads(in: scope, limit: limit)
     }
 
-    func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
-        try logHeads.sealedLogs(in: scope)
+    func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
+        try logHeads.summarisedLogs(in: scope)
     }
 
     func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
         try logHeads.evidence(of: log)
     }
 
-    func family(_ name: FamilyName) throws -> Family {
+    func family(_ name: LogFamilyID) throws -> LogFamily {
         try caches.families.current(name) ?? FamilyReader(snapshot: self, name: name).read()
     }
 
-    func facts(_ needs: Needs) throws -> Facts { try SQLiteFacts(self).facts(needs) }
+    func fetch(_ reads: ReadSet) throws -> ReadResults { try SQLiteLoader(self).load(reads) }
 }

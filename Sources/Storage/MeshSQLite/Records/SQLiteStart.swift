@@ -9,7 +9,7 @@ internal import MeshStore
 /// Reads the state that the previous process left, and records the start of this one. In the
 /// tables, `life` is the writer generation, and an epoch is one process's part of the change feed.
 enum SQLiteStart {
-    static func judge(
+    static func nextLease(
         _ db: Database, _ start: (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         let number = try Meta.get(db, "lease").map(number) ?? 0
@@ -26,23 +26,25 @@ enum SQLiteStart {
 
     private static func stored(_ db: Database, _ position: UInt64) throws -> StoredStart? {
         guard let node = try Meta.get(db, "node").flatMap({ NodeID($0) }) else { return nil }
-        let life = try Meta.get(db, "life").map { Life(number($0)) }
+        let generation = try Meta.get(db, "life").map { WriterGeneration(number($0)) }
         // `suspect` means that SQLite has reported corruption, so any write may be lost.
-        let isWhole = try life != nil && Meta.get(db, "suspect") == nil
+        let isIntact = try generation != nil && Meta.get(db, "suspect") == nil
         return StoredStart(
-            node: node, life: life ?? Life(0),
+            node: node, generation: generation ?? WriterGeneration(0),
             incarnation: Incarnation(try Meta.get(db, "incarnation").map(number) ?? 0),
-            epoch: isWhole ? try Meta.get(db, "epoch") ?? [] : [],
+            epoch: isIntact ? try Meta.get(db, "epoch") ?? [] : [],
             position: FeedPosition(column: position),
-            written: try life.map { try written(node, $0, db: db) } ?? 0)
+            written: try generation.map { try written(node, $0, db: db) } ?? 0)
     }
 
-    private static func written(_ node: NodeID, _ life: Life, db: Database) throws -> UInt64 {
+    private static func written(_ node: NodeID, _ generation: WriterGeneration, db: Database) throws
+        -> UInt64
+    {
         let frontiers = try db.rows(
             """
             SELECT frontier FROM log JOIN author ON author.id = log.author
             WHERE node = ? AND life = ?
-            """, .fixed(node), .bits(life.value)
+            """, .fixed(node), .bits(generation.value)
         ) { $0.sequence(0) }
         return frontiers.reduce(0) { $0 &+ $1 }
     }
@@ -54,7 +56,7 @@ enum SQLiteStart {
         let backfill = try TombstoneBackfill(db) ?? TombstoneBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
-            ("lease", lease.number), ("life", lease.start.life.value),
+            ("lease", lease.number), ("life", lease.start.generation.value),
             ("incarnation", lease.start.incarnation.value),
         ] {
             var writer = WireWriter()
@@ -87,7 +89,7 @@ enum SQLiteStart {
             let parts = name.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3 else { continue }
             let head: [UInt8] = Array(name[..<parts[1].endIndex])
-            let suffix = StoredAnswer.nameSuffix(forKey: Array(parts[2]))
+            let suffix = IdempotencyEntry.nameSuffix(forKey: Array(parts[2]))
             try db.run(
                 "UPDATE OR REPLACE idempotency SET name = ? WHERE number = ?",
                 .text(head + Array(suffix.utf8)), .int(number))

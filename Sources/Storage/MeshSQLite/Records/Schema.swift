@@ -67,8 +67,8 @@ enum Schema {
 
     static func options(isReadOnly: Bool = false) -> Database.Options {
         var options = Database.Options(isReadOnly: isReadOnly) { db in
-            PageLayer.reserve(db.handle)
-            try db.execute(sql: "PRAGMA page_size = \(PageSum.pageByteCount)")
+            ChecksumVFS.reserveChecksumSpace(db.handle)
+            try db.execute(sql: "PRAGMA page_size = \(PageChecksum.pageByteCount)")
             // A transaction's dirty pages should fit in the cache, or they are written repeatedly.
             let kibibytes = db.options.isReadOnly ? 2048 : 12_288
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes)")
@@ -88,7 +88,7 @@ enum Schema {
 
     /// Makes commits durable and brings the schema up to date.
     static func prepare(_ pool: DatabasePool, _ history: SchemaHistory, path: String) throws {
-        let found = try pool.look { try $0.integer("PRAGMA user_version") }
+        let found = try pool.read { try $0.integer("PRAGMA user_version") }
         try history.check(found)
         if pool.isReadOnly {
             if history.isUsable(found) { return }
@@ -101,7 +101,7 @@ enum Schema {
             guard try db.integer("PRAGMA synchronous") == 2 else {
                 throw StoreError.unusable("SQLite rejected synchronous=FULL")
             }
-            guard PageLayer.hasRoom(db.handle) else {
+            guard ChecksumVFS.hasChecksumSpace(db.handle) else {
                 throw StoreError.unusable("the first page of the database is corrupt")
             }
         }

@@ -106,12 +106,12 @@ package struct SchemaHistory: Sendable {
     /// interrupted upgrade resumes at the first step that did not commit.
     func migrate(_ pool: DatabasePool, from found: Int) throws {
         if found == latest { return }
-        if found == 0 { try pool.change { try create(version: Schema.baseline, in: $0) } }
+        if found == 0 { try pool.write { try create(version: Schema.baseline, in: $0) } }
         // Dropping a B-tree that has a stale page could free the pages of another.
-        if found != 0 { try pool.look(StructureCheck.atStart) }
+        if found != 0 { try pool.read(StructureCheck.atStart) }
         for (version, step) in zip(supported.dropFirst(), migrations) where version > found {
             do {
-                try pool.change { db in
+                try pool.write { db in
                     try db.execute(sql: step.sql)
                     try step.convertRows(SchemaMigration.Transaction(db: db))
                     try Self.setVersion(version, in: db)

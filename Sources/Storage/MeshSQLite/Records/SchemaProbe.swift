@@ -22,10 +22,12 @@ enum SchemaProbe {
                 }
             }
         }
-        guard let page = try disk.open(path)?.read(PageSum.pageByteCount, at: 0) else { return nil }
+        guard let page = try disk.open(path)?.read(PageChecksum.pageByteCount, at: 0) else {
+            return nil
+        }
         let found = page.bigEndian(at: versionOffset)
-        if PageSum.matches(page, number: 1) { return found }
-        if let corrected = PageSum.corrected(page, number: 1) {
+        if PageChecksum.matches(page, number: 1) { return found }
+        if let corrected = PageChecksum.corrected(page, number: 1) {
             return corrected.bigEndian(at: versionOffset)
         }
         // Schema 4 has no page checksums and the sqlite3 shell does not update them, so a mismatch
@@ -35,8 +37,8 @@ enum SchemaProbe {
             withUnsafeBytes(of: UInt32(version).bigEndian) {
                 candidate.replaceSubrange(versionOffset..<versionOffset + 4, with: $0)
             }
-            if PageSum.matches(candidate, number: 1)
-                || PageSum.corrected(candidate, number: 1) != nil
+            if PageChecksum.matches(candidate, number: 1)
+                || PageChecksum.corrected(candidate, number: 1) != nil
             {
                 return nil
             }
@@ -60,6 +62,6 @@ extension DataDirectory {
     /// Creates no files and takes no locks, so it is safe beside a running server.
     package func checkDatabase() throws {
         // A database that this process has open has passed, and probing it would drop its locks.
-        if !PageLayer.isWatching(database) { try SchemaProbe.check(database) }
+        if !ChecksumVFS.isMonitoring(database) { try SchemaProbe.check(database) }
     }
 }

@@ -11,7 +11,7 @@ struct SpaceReclaimer {
     /// Free pages that a busy server keeps at least, because its next writes reuse them.
     private static let busyReserve = 4096
     /// Moving a page also logs its parent, its pointer map and a free list page.
-    private static let logBytesPerPage = 4 * PageSum.pageByteCount
+    private static let logBytesPerPage = 4 * PageChecksum.pageByteCount
 
     let isIdle: Bool
 

@@ -17,7 +17,7 @@ struct StoredCounters {
 
     static func read(_ db: Database) throws -> StoredCounters {
         var counters = StoredCounters()
-        if let bytes = try Meta.get(db, "counters") { counters.fill(bytes) }
+        if let bytes = try Meta.get(db, "counters") { counters.decode(bytes) }
         // Never reuse a feed position, even if the stored counters are corrupt.
         let highest = try db.first(
             """
@@ -39,7 +39,7 @@ struct StoredCounters {
         arrival = FeedPosition(column: arrival).next(at: wall).column
     }
 
-    private mutating func fill(_ bytes: [UInt8]) {
+    private mutating func decode(_ bytes: [UInt8]) {
         var reader = WireReader(bytes)
         guard let arrival = try? reader.u64(), let stamp = try? reader.u64() else { return }
         self.arrival = arrival

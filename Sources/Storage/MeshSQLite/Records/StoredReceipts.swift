@@ -39,7 +39,7 @@ enum StoredReceipts {
             count = 1
         }
 
-        mutating func take(_ receipt: Receipt) -> Bool {
+        mutating func extend(_ receipt: Receipt) -> Bool {
             guard let next = Run(receipt), next.isNew == isNew,
                 next.first.author == first.author,
                 next.first.sequence == first.sequence &+ UInt64(count)
@@ -55,21 +55,21 @@ enum StoredReceipts {
             writer.u8(Flag.isTrace)
             writer.u64(trace.fingerprint.bits)
             writer.u64(trace.origin.value)
-            writer.count(trace.marks.count)
-            for mark in trace.marks { write(mark, to: &writer) }
+            writer.count(trace.anchors.count)
+            for mark in trace.anchors { write(mark, to: &writer) }
         }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
             if var run = Run(receipt) {
-                while let next = rest.first, run.take(next) { rest.removeFirst() }
+                while let next = rest.first, run.extend(next) { rest.removeFirst() }
                 writer.u8(Flag.isRun | (run.isNew ? Flag.isNew : 0))
                 writer.count(run.count)
                 write(run.first, to: &writer)
             } else {
                 let dot = receipt.dot == nil ? 0 : Flag.hasDot
                 let value = receipt.value == nil ? 0 : Flag.hasValue
-                let isWhole = receipt.listsAllVersions
-                let tag = isWhole ? 0 : Flag.hasTag
+                let isComplete = receipt.listsAllVersions
+                let tag = isComplete ? 0 : Flag.hasTag
                 let number: UInt8 = receipt.number == nil ? 0 : Flag.hasNumber
                 writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag | number)
                 writer.count(receipt.live.count)
@@ -77,7 +77,7 @@ enum StoredReceipts {
                     write(dot, to: &writer)
                 }
                 if let value = receipt.value { writer.signed(value) }
-                if !isWhole { writer.short(receipt.etag.utf8) }
+                if !isComplete { writer.short(receipt.etag.utf8) }
                 receipt.number?.encode(to: &writer)
             }
         }
@@ -102,8 +102,8 @@ enum StoredReceipts {
                     first.sequence <= Dot.sequenceMax - UInt64(count)
                 else { throw .invalid("receipt") }
                 // Bounded: by the guard.
-                for place in first.sequence..<first.sequence + UInt64(count) {
-                    let dot = Dot(author: first.author, sequence: place)
+                for sequence in first.sequence..<first.sequence + UInt64(count) {
+                    let dot = Dot(author: first.author, sequence: sequence)
                     receipts.append(Receipt(dot: dot, live: [dot], isNew: isNew))
                 }
             case 0, Flag.hasDot:
@@ -128,10 +128,10 @@ enum StoredReceipts {
         let fingerprint = RequestFingerprint(bits: try reader.u64())
         let origin = HybridTime(try reader.u64())
         var marks: [Dot] = []
-        for _ in 0..<(try reader.count("marks", limit: RequestTrace.marksMax)) {
+        for _ in 0..<(try reader.count("marks", limit: RequestTrace.anchorsMax)) {
             marks.append(try dot(&reader))
         }
-        return RequestTrace(fingerprint: fingerprint, origin: origin, marks: marks)
+        return RequestTrace(fingerprint: fingerprint, origin: origin, anchors: marks)
     }
 
     private static func write(_ dot: Dot, to writer: inout WireWriter) {

@@ -21,14 +21,16 @@ enum StructureCheck {
         // Earlier releases leave this flag where SQLite has reported corruption.
         try require(Meta.get(db, "suspect") == nil, "the previous process found corruption")
         try db.each("SELECT id, node, life, sum FROM author") { row in
-            let author = row.fixed(1).map { Author(node: $0, life: Life(row.bits(2))) }
-            let sum = author.map { SQLiteCaches.sum(row.int(0), $0) }
-            try require(sum == row.bits(3), "an author fails its checksum")
+            let author = row.fixed(1).map {
+                Author(node: $0, generation: WriterGeneration(row.bits(2)))
+            }
+            let checksum = author.map { SQLiteCaches.checksum(row.int(0), $0) }
+            try require(checksum == row.bits(3), "an author fails its checksum")
             return true
         }
         try db.each("SELECT id, name, sum FROM scope") { row in
-            let sum = Sums.name(row.int(0), row.bytes(1))
-            try require(row.isText(1) && sum == row.bits(2), "a scope fails its checksum")
+            let checksum = Checksums.name(row.int(0), row.bytes(1))
+            try require(row.isText(1) && checksum == row.bits(2), "a scope fails its checksum")
             return true
         }
     }

@@ -62,7 +62,7 @@ struct TombstoneBackfill {
         ) { row in
             (count, after) = (count + 1, max(after, row.sequence(0)))
             if row.int(3) != 0,
-                ChangedKeys.Event(adding: changes.seal.opened(row.bytes(4))) == .tombstoneAdded
+                ChangedKeys.Event(adding: changes.cipher.decrypted(row.bytes(4))) == .tombstoneAdded
             {
                 try changes.keys.note(.tombstoneAdded, key: row.bytes(2), in: row.int(1), db)
             }

@@ -42,7 +42,7 @@ struct TombstoneRuns {
             """, .int(scope), .text(key)
         ) { row in
             let run = Run(first: row.bytes(0), last: row.bytes(1))
-            return sum(of: run) == row.bits(2) && !run.last.lexicographicallyPrecedes(key)
+            return checksum(of: run) == row.bits(2) && !run.last.lexicographicallyPrecedes(key)
                 ? run : nil
         }.flatMap(\.self)
     }
@@ -87,14 +87,14 @@ struct TombstoneRuns {
     private func insert(_ run: Run) throws {
         try db.run(
             "INSERT OR REPLACE INTO tombstone_run VALUES(?, ?, ?, ?)", .int(scope),
-            .text(run.first), .text(run.last), .bits(sum(of: run)))
+            .text(run.first), .text(run.last), .bits(checksum(of: run)))
     }
 
-    private func sum(of run: Run) -> UInt64 {
-        var sum = RowSum()
-        sum.add(UInt64(bitPattern: scope))
-        sum.add(run.first)
-        sum.add(run.last)
-        return sum.value
+    private func checksum(of run: Run) -> UInt64 {
+        var checksum = RowChecksum()
+        checksum.add(UInt64(bitPattern: scope))
+        checksum.add(run.first)
+        checksum.add(run.last)
+        return checksum.value
     }
 }

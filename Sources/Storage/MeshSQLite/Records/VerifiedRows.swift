@@ -13,7 +13,7 @@ internal import MeshSQL
 final class VerifiedRows {
     private struct Entry {
         let stored: [UInt8]
-        let sum: UInt64
+        let checksum: UInt64
         let version: HeldVersion
 
         /// An estimate of its memory. A decoded cell is several times larger than its bytes.
@@ -38,7 +38,9 @@ final class VerifiedRows {
                 versions.append(known)
             } else if let version = try snapshot.verifier.record(row)?.held {
                 // A register's value is read once, by the write that supersedes it.
-                if version.merge != .register, snapshot.damage.isEmpty { add(version, of: row) }
+                if version.merge != .register, snapshot.corruptItems.isEmpty {
+                    add(version, of: row)
+                }
                 versions.append(version)
             }
             return true
@@ -52,15 +54,16 @@ final class VerifiedRows {
     }
 
     private func add(_ version: HeldVersion, of row: SQLRow) {
-        let entry = Entry(stored: row.bytes(6), sum: row.bits(12), version: version)
+        let entry = Entry(stored: row.bytes(6), checksum: row.bits(12), version: version)
         if byteCount + entry.byteCount > Self.byteCountMax { (entries, byteCount) = ([:], 0) }
         let old: Entry? = entries.updateValue(entry, forKey: row.sequence(0))
         byteCount += entry.byteCount - (old?.byteCount ?? 0)
     }
 
     private func version(in row: SQLRow) -> HeldVersion? {
-        guard let entry = entries[row.sequence(0)], entry.sum == row.bits(12),
-            RowVerifier.place(row, id: row.fixed(5) ?? .zero).sum == entry.sum, row.isText(4),
+        guard let entry = entries[row.sequence(0)], entry.checksum == row.bits(12),
+            RowVerifier.metadata(row, id: row.fixed(5) ?? .zero).checksum == entry.checksum,
+            row.isText(4),
             Self.areEqual(row.buffer(4), entry.version.record.key.utf8),
             Self.areEqual(row.buffer(6), entry.stored)
         else { return nil }

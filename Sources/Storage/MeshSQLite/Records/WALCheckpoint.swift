@@ -3,7 +3,7 @@
 internal import MeshSQL
 
 /// The ways to copy every commit from the write-ahead log into the database file.
-enum LogCheckpoint {
+enum WALCheckpoint {
     /// Leaves the log as it is.
     case copy
     /// Starts the log again in the same blocks, so that a sync updates no file metadata.

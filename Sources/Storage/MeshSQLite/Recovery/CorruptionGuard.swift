@@ -6,7 +6,7 @@ internal import Synchronization
 /// Stops an open database at the first sign of corruption and has the next start rebuild it.
 final class CorruptionGuard: Sendable {
     private let files: DatabaseFiles
-    private let watch: PageWatch
+    private let monitor: PageMonitor
     private let reported = Mutex<Corruption?>(nil)
     /// The database and its log. The descriptors keep the data readable after an unlink.
     private let openFiles = Mutex<[any RawFile]>([])
@@ -14,8 +14,8 @@ final class CorruptionGuard: Sendable {
 
     init(_ files: DatabaseFiles) throws {
         self.files = files
-        watch = try PageLayer.watch(files.database)
-        watch.reset()
+        monitor = try ChecksumVFS.monitor(files.database)
+        monitor.reset()
         updatePolicy()
         // A read-only disk keeps its marker. A checkpoint tries again before it empties the log.
         try? unmarkLog()
@@ -23,11 +23,11 @@ final class CorruptionGuard: Sendable {
 
     var corruption: Corruption? {
         reported.withLock { $0 }
-            ?? (watch.failureCount > 0 ? Corruption(cause: "a page fails its checksum") : nil)
+            ?? (monitor.failureCount > 0 ? Corruption(cause: "a page fails its checksum") : nil)
     }
 
     /// Without space for a second copy, writes that touch no corrupt page continue.
-    func updatePolicy() { watch.fenceOnCorruption(files.hasSpaceForRebuild) }
+    func updatePolicy() { monitor.fenceOnCorruption(files.hasSpaceForRebuild) }
 
     /// Call once SQLite has opened the database and its log.
     func attach() throws {
@@ -39,7 +39,7 @@ final class CorruptionGuard: Sendable {
     /// Starts a snapshot of the main file, through the descriptor that is already open.
     func beginSnapshot() throws -> PageSnapshot {
         guard let file = openFiles.withLock({ $0.first }) else { throw StoreError.closed }
-        return try watch.snapshots.begin(of: file)
+        return try monitor.snapshots.begin(of: file)
     }
 
     /// Notes on disk that the log is not empty. Cheap enough to call after every commit.
@@ -65,7 +65,7 @@ final class CorruptionGuard: Sendable {
             cause: "\(path) was \(isReplaced ? "replaced" : "removed") while in use",
             hidesLoss: isReplaced)
         reported.withLock { $0 = $0 ?? corruption }
-        watch.fence()
+        monitor.fence()
         throw corruption.error
     }
 
@@ -73,12 +73,12 @@ final class CorruptionGuard: Sendable {
         guard let corruption = Corruption(error) else { return }
         try? checkPaths()  // A removed file is the more precise cause.
         reported.withLock { $0 = $0 ?? corruption }
-        if files.hasSpaceForRebuild { watch.fence() }
+        if files.hasSpaceForRebuild { monitor.fence() }
     }
 
     /// Call once SQLite has closed the database.
     func detach() {
-        watch.snapshots.invalidate()
+        monitor.snapshots.invalidate()
         let opened = openFiles.withLock { exchange(&$0, with: []) }
         defer { markLog() }
         guard var corruption else { return }

@@ -63,13 +63,13 @@ struct DatabaseFiles {
     /// Sets the corrupt files aside and installs a committed draft, if there is one. Idempotent.
     func installCommittedDraft() throws {
         guard disk.exists(complete) else { return }
-        try forgetLog()
+        try removeLogMetadata()
         for suffix in ["-wal", ""] { try disk.move(database + suffix, to: quarantine + suffix) }
         try disk.move(complete, to: database)
     }
 
     /// Removes the files that describe the log and the health of a database that is being replaced.
-    func forgetLog() throws {
+    func removeLogMetadata() throws {
         for path in [database + "-shm", database + "-journal", logMarker, request] {
             try disk.remove(path)
         }

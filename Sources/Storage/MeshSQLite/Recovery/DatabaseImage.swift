@@ -13,9 +13,9 @@ struct DatabaseImage {
 
     /// A start verifies every page of a database up to 64 MiB. Reads verify the rest.
     private static let pagesVerifiedAtStart = 16_384
-    private static let pageSize = PageSum.pageByteCount
+    private static let pageSize = PageChecksum.pageByteCount
 
-    let audit: LogAudit
+    let audit: WALAudit
     private let file: (any RawFile)?
     private let log: WriteAheadLog?
     private let logged: [Int: [WriteAheadLog.Frame]]
@@ -23,7 +23,7 @@ struct DatabaseImage {
     init(_ files: DatabaseFiles) throws {
         file = try files.disk.open(files.database)
         log = try WriteAheadLog(ofDatabase: files.database, on: files.disk)
-        audit = try LogAudit(log, of: files)
+        audit = try WALAudit(log, of: files)
         logged = Dictionary(grouping: audit.frames, by: \.page)
     }
 
@@ -60,7 +60,7 @@ struct DatabaseImage {
     func correctedPage(_ number: Int) throws -> Page {
         var page = try page(number)
         if !page.isIntact, logged[number] == nil,
-            let bytes = PageSum.corrected(page.bytes, number: number)
+            let bytes = PageChecksum.corrected(page.bytes, number: number)
         {
             (page.bytes, page.isIntact) = (bytes, true)
         }
@@ -93,7 +93,8 @@ struct DatabaseImage {
             )
         }
         let bytes = try stored(number)
-        return Page(number: number, bytes: bytes, isIntact: PageSum.matches(bytes, number: number))
+        return Page(
+            number: number, bytes: bytes, isIntact: PageChecksum.matches(bytes, number: number))
     }
 
     private func stored(_ number: Int) throws -> [UInt8] {

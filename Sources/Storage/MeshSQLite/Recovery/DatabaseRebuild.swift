@@ -23,7 +23,7 @@ struct DatabaseRebuild {
 
     let target: String
     let identity: DataDirectory.Identity
-    let seal: StorageSeal?
+    let cipher: StorageCipher?
     let host: SQLiteHost
     /// Milliseconds since 1970.
     let now: UInt64
@@ -31,10 +31,10 @@ struct DatabaseRebuild {
     func run(from image: DatabaseImage, after corruption: Corruption) throws -> (
         report: RecoveryReport, repairs: RuleCounts
     ) {
-        let watch = try PageLayer.watch(target)
-        defer { withExtendedLifetime(watch) {} }
-        let (expected, damage) = try write { try salvage(image, into: $0) }
-        let repairs = try repair(damage)
+        let monitor = try ChecksumVFS.monitor(target)
+        defer { withExtendedLifetime(monitor) {} }
+        let (expected, corruptItems) = try write { try salvage(image, into: $0) }
+        let repairs = try repair(corruptItems)
         return try write { db in
             let tables = try tables(db)
             try tables.dropUnprovenHistory()
@@ -47,12 +47,12 @@ struct DatabaseRebuild {
     }
 
     private func salvage(_ image: DatabaseImage, into db: Database) throws -> (
-        Expectation, [Damage]
+        Expectation, [CorruptItem]
     ) {
         let history = SchemaHistory.released
         try history.create(version: history.latest, in: db)
         let rows = try RowSalvage(
-            from: image, into: db, root: identity.root, seal: RowSeal(seal))
+            from: image, into: db, root: identity.root, cipher: RowCipher(cipher))
         if let text = try Meta.get(db, "schema"),
             let version = Int(String(decoding: text, as: UTF8.self))
         {
@@ -60,34 +60,34 @@ struct DatabaseRebuild {
         }
         let tables = try tables(db)
         var expected = Expectation()
-        if !rows.usedFallback { expected.liveCounts = try Tally.allStored(db) }
+        if !rows.usedFallback { expected.liveCounts = try LiveCounts.allStored(db) }
         expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
         try tables.supersedeStaleVersions()
-        let damage = try tables.markGaps(corruptRecords: rows.corruptRecords)
+        let corruptItems = try tables.markGaps(corruptRecords: rows.corruptRecords)
         try tables.resetDerivedState()
         // A salvaged row may be older than the last receipt number that was issued.
-        try Meta.remove(db, "mark/" + SeriesAllocator.headerMark)
-        return (expected, damage)
+        try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
+        return (expected, corruptItems)
     }
 
     /// Lets the rules restore proofs, re-sign this server's lost commits and reapply revocations.
     /// Opening the store also refuses a database of another node or under another storage key.
-    private func repair(_ damage: [Damage]) throws -> RuleCounts {
+    private func repair(_ corruptItems: [CorruptItem]) throws -> RuleCounts {
         let records = try SQLiteRecords(
-            path: target, trust: makeTrust(), seal: seal, hasThread: host.hasThread)
+            path: target, trust: makeTrust(), cipher: cipher, hasThread: host.hasThread)
         let store = try Store(
             records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
-            seal: seal, random: host.random, wallMilliseconds: { [now] in now })
+            cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
         // Restores the first and last commit of each log from their second copies.
         _ = try records.inspect(after: .beginning, limit: 0)
-        for start in stride(from: 0, to: damage.count, by: Self.repairBatch) {
-            store.reader.quarantine(Set(damage[start...].prefix(Self.repairBatch)))
-            store.writer.settle()
+        for start in stride(from: 0, to: corruptItems.count, by: Self.repairBatch) {
+            store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairBatch)))
+            store.writer.waitUntilIdle()
         }
         _ = try records.inspect(after: .beginning, limit: 0)
         try store.writer.revocations.reapply()
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         if let error = store.writer.failure { throw error }
         if store.reader.statistics.isDiskFull.load(ordering: .relaxed) { throw StoreError.diskFull }
         return store.reader.statistics.counts
@@ -101,7 +101,7 @@ struct DatabaseRebuild {
         let vanished = expected.liveCounts?.contains { $0.value > 0 && scopes[$0.key] == nil }
         if vanished == true || scopes.isEmpty { report.isExtentUnknown = true }
         for (id, logs) in scopes.sorted(by: { $0.key < $1.key }) {
-            let live = try Tally.live(in: id, db)
+            let live = try LiveCounts.live(in: id, db)
             report.salvagedRecords += live
             let shortfall = expected.liveCounts?[id].map { $0 - live }
             if shortfall == 0 { continue }
@@ -110,7 +110,7 @@ struct DatabaseRebuild {
                 let gaps = try tables.gaps(in: key, named: log)
                 absent += gaps.reduce(0) { $0 + $1.count }
                 if log.author.node == identity.certificate.node, !gaps.isEmpty {
-                    own.append(.init(life: log.author.life.value, ranges: gaps))
+                    own.append(.init(life: log.author.generation.value, ranges: gaps))
                 }
             }
             if !expected.hasLogHeads || !(0...absent).contains(shortfall ?? 0) {
@@ -130,7 +130,7 @@ struct DatabaseRebuild {
     }
 
     private func tables(_ db: Database) throws -> SalvagedTables {
-        try SalvagedTables(db, trust: makeTrust(), seal: RowSeal(seal))
+        try SalvagedTables(db, trust: makeTrust(), cipher: RowCipher(cipher))
     }
 
     /// One transaction that ends with everything in the main file, which alone is renamed later.
@@ -138,7 +138,7 @@ struct DatabaseRebuild {
         do {
             let pool = try DatabasePool(path: target, options: Schema.options())
             defer { pool.close() }
-            let result = try pool.change(body)
+            let result = try pool.write(body)
             try pool.withWriter { try $0.checkpoint(.truncate) }
             return result
         } catch { throw StoreError(translating: error) }

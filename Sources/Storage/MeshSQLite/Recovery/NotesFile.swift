@@ -65,7 +65,7 @@ struct NotesFile {
         try disk.remove(draft + "-journal")
         try disk.remove(draft)
         let pool = try DatabasePool(path: draft)
-        let count: Int = try pool.change { db in
+        let count: Int = try pool.write { db in
             try Self.createTable(in: db)
             for row in rows {
                 try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
@@ -119,7 +119,7 @@ struct NotesFile {
         let options = Database.Options { try $0.execute(sql: "PRAGMA cache_size = -256") }
         let pool = try DatabasePool(path: path, options: options)
         do {
-            try pool.change { db in
+            try pool.write { db in
                 try createTable(in: db)
                 // This changes nothing, but fails if the table cannot be written as it is defined.
                 try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")

@@ -9,7 +9,7 @@ struct RawRow {
     /// Larger than any row the store writes; bounds the work that a corrupt length can cause.
     private static let maxPayload = 8 << 20
     private static let maxColumns = 32
-    private static let usableSize = PageSum.offset
+    private static let usableSize = PageChecksum.offset
 
     private enum PageKind: UInt8 {
         case indexInterior = 2

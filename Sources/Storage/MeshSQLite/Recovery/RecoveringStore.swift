@@ -45,7 +45,7 @@ package struct RecoveringStore: NodeStorage {
     /// - Parameter makeStore: Creates the store on the opened files. Called again after a rebuild
     ///   if it throws because of corruption.
     package static func open(
-        path: String, identity: DataDirectory.Identity, seal: StorageSeal?, host: SQLiteHost,
+        path: String, identity: DataDirectory.Identity, cipher: StorageCipher?, host: SQLiteHost,
         notify: (StorageEvent) -> Void, makeStore: (any RecordStore, any NoteStore) throws -> Store
     ) throws -> RecoveringStore {
         let files = DatabaseFiles(database: path, disk: host.disk)
@@ -60,7 +60,7 @@ package struct RecoveringStore: NodeStorage {
         func openStore(_ corruptionGuard: CorruptionGuard) throws -> RecoveringStore {
             let records = try SQLiteRecords(
                 path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate),
-                seal: seal, hasThread: host.hasThread, isReadOnly: host.isReadOnly)
+                cipher: cipher, hasThread: host.hasThread, isReadOnly: host.isReadOnly)
             try records.attach(corruptionGuard, reserve: SpaceReserve(files: files))
             let notes =
                 try host.isReadOnly
@@ -85,7 +85,7 @@ package struct RecoveringStore: NodeStorage {
             // The next start discards a draft that stays.
             defer { try? files.discardDraft() }
             let (report, repairs) = try DatabaseRebuild(
-                target: files.draft, identity: identity, seal: seal, host: host,
+                target: files.draft, identity: identity, cipher: cipher, host: host,
                 now: host.wallMilliseconds()
             ).run(from: DatabaseImage(files), after: corruption)
             try journal.append(report)
@@ -132,7 +132,7 @@ package struct RecoveringStore: NodeStorage {
     /// Probes the disk, does bounded housekeeping, and checkpoints when that is due.
     package func maintain(isIdle: Bool) throws {
         probeDisk()
-        records.forgetFreeSpace()
+        records.invalidateFreeSpace()
         try housekeeper.run(isIdle: isIdle)
     }
 

@@ -66,7 +66,7 @@ final class RecoveryJournal: RecoveryStatus {
     func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws {
         guard missing.ownWrites[log] != nil else { return }
         try updateGaps(in: { $0 == log.scope }) { gaps in
-            guard gaps.life == log.author.life.value else { return }
+            guard gaps.life == log.author.generation.value else { return }
             gaps.sentAfter = min(gaps.sentAfter ?? .max, sequence)
         }
     }

@@ -79,7 +79,9 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             guard let scope = Scope(shortfall.scope) else { continue }
             if awaitsRefill { missing.scopes.insert(scope) }
             for gaps in shortfall.ownLogs where !gaps.ranges.isEmpty {
-                let log = LogName(scope: scope, author: Author(node: node, life: Life(gaps.life)))
+                let log = LogName(
+                    scope: scope,
+                    author: Author(node: node, generation: WriterGeneration(gaps.life)))
                 missing.ownWrites[log, default: []] += gaps.ranges
             }
         }
@@ -103,7 +105,9 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             let shortfall = shortfalls[index]
             guard let scope = Scope(shortfall.scope) else { continue }
             let remaining = try shortfall.ownLogs.map { gaps in
-                let log = LogName(scope: scope, author: Author(node: node, life: Life(gaps.life)))
+                let log = LogName(
+                    scope: scope,
+                    author: Author(node: node, generation: WriterGeneration(gaps.life)))
                 var gaps = gaps
                 gaps.ranges = try Self.unreturned(gaps.ranges, of: log, in: snapshot)
                 return gaps

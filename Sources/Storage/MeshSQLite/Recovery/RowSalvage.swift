@@ -15,15 +15,16 @@ internal import MeshTrust
 struct RowSalvage {
     private let db: Database
     private let root: RootDocument
-    private let seal: RowSeal
+    private let cipher: RowCipher
     /// Records whose hash is intact but whose content is not. The hash still proves the other
     /// records of the same commit.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
     /// Whether older versions of some pages were read.
     private(set) var usedFallback = false
 
-    init(from image: DatabaseImage, into db: Database, root: RootDocument, seal: RowSeal) throws {
-        (self.db, self.root, self.seal) = (db, root, seal)
+    init(from image: DatabaseImage, into db: Database, root: RootDocument, cipher: RowCipher) throws
+    {
+        (self.db, self.root, self.cipher) = (db, root, cipher)
         // The first copy of a row wins, so the most reliable pages go first.
         var corrupt: [Int] = []
         for number in image.pageNumbers where try !image.isUnused(number) {
@@ -51,11 +52,15 @@ struct RowSalvage {
             try copyCertificate(row)
         case "bb" where Blake2b.hash(row.bytes(1)).array == row.bytes(0):
             try insert(row.values, into: "revocation")
-        case "rti" where Sums.name(row.int(0), row.bytes(1)) == row.bits(2):
+        case "rti" where Checksums.name(row.int(0), row.bytes(1)) == row.bits(2):
             try insert(row.values, into: "scope")
         case "rbii":
-            let author = NodeID(row.bytes(1)).map { Author(node: $0, life: Life(row.bits(2))) }
-            guard author.map({ SQLiteCaches.sum(row.int(0), $0) }) == row.bits(3) else { return }
+            let author = NodeID(row.bytes(1)).map {
+                Author(node: $0, generation: WriterGeneration(row.bits(2)))
+            }
+            guard author.map({ SQLiteCaches.checksum(row.int(0), $0) }) == row.bits(3) else {
+                return
+            }
             try insert(row.values, into: "author")
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
         default:
@@ -74,24 +79,26 @@ struct RowSalvage {
         var values: [SQLValue] = row.values
         // A certificate that this root document does not accept keeps its stored column.
         let certificate: Certificate? = try? Certificate(
-            decoding: row.bytes(2), root: root, mayLack: [.goodKey, .approval])
+            decoding: row.bytes(2), root: root, waiving: [.trustedKey, .approval])
         if let certificate { values[0] = .fixed(certificate.node) }
         try insert(values, into: "certificate")
     }
 
     private mutating func copyRecord(_ row: RawRow) throws {
-        let bytes = seal.opened(row.bytes(6))
+        let bytes = cipher.decrypted(row.bytes(6))
         let hash = Record.id(of: bytes, in: root.meshID)
         let log = LogKey(scope: row.int(1), author: row.int(2))
         func matchesChecksum(_ id: Digest) -> Bool {
-            var place = RecordPlace(
+            var metadata = RowMetadata(
                 log: log, sequence: row.bits(3), id: id,
-                merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
+                merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
             if case .int = row.values[8] {
                 let successor = LogKey(scope: log.scope, author: row.int(10))
-                place.gone = (row.bits(8), UndoShare(number: row.int(9)), successor, row.bits(11))
+                metadata.superseded = (
+                    row.bits(8), UndoShare(number: row.int(9)), successor, row.bits(11)
+                )
             }
-            return place.sum == row.bits(12)
+            return metadata.checksum == row.bits(12)
         }
         var values = row.values
         let record = matchesChecksum(hash) ? try? Record(decoding: bytes) : nil
@@ -110,10 +117,10 @@ struct RowSalvage {
 
     private func copyCommit(_ row: RawRow) throws {
         let key = LogKey(scope: row.int(0), author: row.int(1))
-        let sum = Sums.batch(
+        let checksum = Checksums.commit(
             key, row.bits(2), last: row.bits(3), header: row.bytes(4), signature: row.bytes(5),
             proof: row.bytes(6), parity: row.bytes(7))
-        guard sum == row.bits(8), let header = try? CommitHeader(decoding: row.bytes(4)) else {
+        guard checksum == row.bits(8), let header = try? CommitHeader(decoding: row.bytes(4)) else {
             return
         }
         try insert(row.values, into: "batch")
@@ -123,10 +130,10 @@ struct RowSalvage {
 
     private func copyLogHead(_ row: RawRow) throws {
         let key = LogKey(scope: row.int(0), author: row.int(1))
-        let sum = Sums.log(
+        let checksum = Checksums.log(
             key, row.bits(2), header: row.bytes(3), signature: row.bytes(4),
             head: Digest(row.bytes(5)) ?? .zero)
-        guard sum == row.bits(6), let header = try? CommitHeader(decoding: row.bytes(3)) else {
+        guard checksum == row.bits(6), let header = try? CommitHeader(decoding: row.bytes(3)) else {
             return
         }
         try db.run(
@@ -139,11 +146,11 @@ struct RowSalvage {
     private func restoreNames(of key: LogKey, from header: CommitHeader) throws {
         let (name, author) = (Array(header.scope.description.utf8), header.author)
         try insert(
-            [.int(key.scope), .text(name), .bits(Sums.name(key.scope, name))], into: "scope")
+            [.int(key.scope), .text(name), .bits(Checksums.name(key.scope, name))], into: "scope")
         try insert(
             [
-                .int(key.author), .fixed(author.node), .bits(author.life.value),
-                .bits(SQLiteCaches.sum(key.author, author)),
+                .int(key.author), .fixed(author.node), .bits(author.generation.value),
+                .bits(SQLiteCaches.checksum(key.author, author)),
             ], into: "author")
     }
 

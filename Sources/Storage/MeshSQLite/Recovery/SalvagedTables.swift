@@ -13,9 +13,9 @@ struct SalvagedTables {
     private let changes: SQLiteChanges
     private var db: Database { snapshot.db }
 
-    init(_ db: Database, trust: TrustDirectory, seal: RowSeal) throws {
-        changes = SQLiteChanges(try StoredCounters.read(db), dirty: 0, trust: trust, seal: seal)
-        snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
+    init(_ db: Database, trust: TrustDirectory, cipher: RowCipher) throws {
+        changes = SQLiteChanges(try StoredCounters.read(db), dirty: 0, trust: trust, cipher: cipher)
+        snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, cipher: cipher)
     }
 
     /// Every log that has a head or a commit.
@@ -63,24 +63,24 @@ struct SalvagedTables {
             """
         ) { (Scope($0.text(0)), try? RecordKey(validating: $0.bytes(1))) }
         for case (let scope?, let key?) in names {
-            var needs = Needs()
-            needs.keys = [KeyName(scope: scope, key: key)]
-            try changes.apply(StaleVersions.changes(for: snapshot.facts(needs)), db)
+            var reads = ReadSet()
+            reads.keys = [KeyName(scope: scope, key: key)]
+            try changes.apply(StaleVersions.changes(for: snapshot.fetch(reads)), db)
         }
     }
 
     /// Marks commits without records and records without commits, so that peers resend them.
     ///
     /// - Returns: The corrupt items to repair, in log order.
-    func markGaps(corruptRecords: [LogKey: Set<UInt64>]) throws -> [Damage] {
-        var damage: [Damage] = []
+    func markGaps(corruptRecords: [LogKey: Set<UInt64>]) throws -> [CorruptItem] {
+        var corruptItems: [CorruptItem] = []
         for (key, log) in try logs() {
             var covered: UInt64 = 0
             func markUnproven(through end: UInt64) throws {
                 guard covered < end, let first = try sequences(of: key, in: covered + 1...end).first
                 else { return }
-                try SQLiteMending.doubt(key, first...end, db: db)
-                damage.append(.commit(log, first...first))
+                try SQLiteRepair.markUnproven(key, first...end, db: db)
+                corruptItems.append(.commit(log, first...first))
             }
             try db.each(
                 """
@@ -96,17 +96,17 @@ struct SalvagedTables {
                 let proven = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
                 for sequence in proven.subtracting(held).sorted() {
                     try changes.apply([.hole(log, sequence)], db)
-                    damage.append(.record(log, sequence))
+                    corruptItems.append(.record(log, sequence))
                 }
                 for sequence in held.subtracting(proven) {
-                    try SQLiteMending.doubt(key, sequence...sequence, db: db)
+                    try SQLiteRepair.markUnproven(key, sequence...sequence, db: db)
                 }
                 return true
             }
             try markUnproven(through: Dot.sequenceMax)
-            damage += (corruptRecords[key] ?? []).sorted().map { .record(log, $0) }
+            corruptItems += (corruptRecords[key] ?? []).sorted().map { .record(log, $0) }
         }
-        return damage
+        return corruptItems
     }
 
     /// Drops superseded records whose commit could not be restored. No peer would resend it.
@@ -123,12 +123,12 @@ struct SalvagedTables {
     func resetDerivedState() throws {
         changes.counters.undo = [:]
         try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in
-            changes.count(UndoShare(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
+            changes.addUndoUsage(UndoShare(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
             return true
         }
         try changes.counters.save(db)
-        try Tally.recount(db)
-        try SQLiteMending.forgetDigests(db)
+        try LiveCounts.recount(db)
+        try SQLiteRepair.resetDigests(db)
         for name in ["life", "epoch", "suspect"] { try Meta.remove(db, name) }
     }
 

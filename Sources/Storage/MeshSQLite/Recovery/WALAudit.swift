@@ -3,7 +3,7 @@
 /// Tells a corrupt write-ahead log from one whose last transaction was interrupted.
 ///
 /// SQLite treats both alike and silently discards everything from the first bad frame on.
-struct LogAudit {
+struct WALAudit {
     /// The frames of transactions that may have been acknowledged.
     private(set) var frames: ArraySlice<WriteAheadLog.Frame> = []
     /// Whether SQLite would discard a transaction that was durable.

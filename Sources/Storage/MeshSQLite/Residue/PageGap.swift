@@ -16,7 +16,7 @@ enum PageGap {
         }
         let start = headerSize + 2 * page.bigEndian(at: 3, width: 2)
         let end = page.bigEndian(at: 5, width: 2)
-        guard start <= end, end <= PageSum.offset else { return nil }
+        guard start <= end, end <= PageChecksum.offset else { return nil }
         var page = page
         page.withUnsafeMutableBytes { bytes in
             _ = UnsafeMutableRawBufferPointer(rebasing: bytes[start..<end])
@@ -27,14 +27,14 @@ enum PageGap {
 
     /// The checksum that a page carries while its gap is being zeroed. It does not depend on the
     /// gap, so the page stays valid however a power cut tears that write.
-    static func interimSum(ofCleared page: [UInt8], number: Int) -> UInt64 {
-        ~page.withUnsafeBytes { PageSum.of($0, number: Int64(number)) }
+    static func interimChecksum(ofCleared page: [UInt8], number: Int) -> UInt64 {
+        ~page.withUnsafeBytes { PageChecksum.of($0, number: Int64(number)) }
     }
 
     /// Whether a page is intact apart from its gap, and marked as being cleared.
-    static func hasInterimSum(_ page: [UInt8], number: Int) -> Bool {
+    static func hasInterimChecksum(_ page: [UInt8], number: Int) -> Bool {
         guard number > 1, let cleared = cleared(page) else { return false }
-        return page.withUnsafeBytes(PageSum.carried)
-            == interimSum(ofCleared: cleared, number: number)
+        return page.withUnsafeBytes(PageChecksum.stored)
+            == interimChecksum(ofCleared: cleared, number: number)
     }
 }

@@ -8,19 +8,19 @@ internal import MeshStore
 ///
 /// `VACUUM` would do the same, but it blocks writes throughout and needs twice the disk space.
 struct PageSweep {
-    private static let pageSize = PageSum.pageByteCount
+    private static let pageSize = PageChecksum.pageByteCount
 
     /// The connection's own handle: closing a second descriptor would drop the process's locks.
     private let file: PageFile
 
     init(_ db: Database) throws(StoreError) {
-        guard let file = PageLayer.databaseFile(of: db.handle) else { throw .closed }
+        guard let file = ChecksumVFS.databaseFile(of: db.handle) else { throw .closed }
         self.file = file
     }
 
     func pageCount() throws(StoreError) -> Int {
         var size: Int64 = 0
-        try Self.check(file.below { $0.xFileSize?($1, &size) })
+        try Self.check(file.forward { $0.xFileSize?($1, &size) })
         return Int(size) / Self.pageSize
     }
 
@@ -31,11 +31,11 @@ struct PageSweep {
         // A vacuum has shortened the file.
         if code == SQLITE_IOERR | 2 << 8 { return false }
         try Self.check(code)
-        return (PageGap.cleared(page) ?? page) != page || !Self.hasFinalSum(page, number)
+        return (PageGap.cleared(page) ?? page) != page || !Self.hasFinalChecksum(page, number)
     }
 
     /// Call with writers excluded and the log checkpointed, so that the file is current.
-    func clear(_ numbers: [Int], watch: PageWatch) throws(StoreError) {
+    func clear(_ numbers: [Int], monitor: PageMonitor) throws(StoreError) {
         let count = try pageCount()
         var pages: [(number: Int, cleared: [UInt8])] = []
         for number in try treePages(among: numbers.filter { $0 <= count }) {
@@ -43,17 +43,17 @@ struct PageSweep {
             guard let cleared = PageGap.cleared(page) else {
                 throw .database(code: SQLITE_CORRUPT, message: "page \(number) is malformed")
             }
-            if cleared != page || !Self.hasFinalSum(page, number) {
+            if cleared != page || !Self.hasFinalChecksum(page, number) {
                 pages.append((number, cleared))
             }
         }
         // Each pass is durable before the next begins, so every mixture of sectors is valid.
-        try write(pages, at: PageSum.offset, watch: watch) {
-            Self.bytes(PageGap.interimSum(ofCleared: $1, number: $0))
+        try write(pages, at: PageChecksum.offset, monitor: monitor) {
+            Self.bytes(PageGap.interimChecksum(ofCleared: $1, number: $0))
         }
-        try write(pages, at: 0, watch: watch) { Array($1[..<PageSum.offset]) }
-        try write(pages, at: PageSum.offset, watch: watch) { number, page in
-            Self.bytes(page.withUnsafeBytes { PageSum.of($0, number: Int64(number)) })
+        try write(pages, at: 0, monitor: monitor) { Array($1[..<PageChecksum.offset]) }
+        try write(pages, at: PageChecksum.offset, monitor: monitor) { number, page in
+            Self.bytes(page.withUnsafeBytes { PageChecksum.of($0, number: Int64(number)) })
         }
     }
 
@@ -82,25 +82,27 @@ struct PageSweep {
     }
 
     private func write(
-        _ pages: [(number: Int, cleared: [UInt8])], at position: Int, watch: PageWatch,
+        _ pages: [(number: Int, cleared: [UInt8])], at position: Int, monitor: PageMonitor,
         content: (Int, [UInt8]) -> [UInt8]
     ) throws(StoreError) {
         if pages.isEmpty { return }
         for (number, page) in pages {
             let (bytes, offset) = (content(number, page), Self.offset(of: number) + Int64(position))
-            try Self.check(watch.rewriting { bytes.withUnsafeBytes { file.write($0, offset) } })
+            try Self.check(monitor.rewriting { bytes.withUnsafeBytes { file.write($0, offset) } })
         }
-        try Self.check(file.below { $0.xSync?($1, SQLITE_SYNC_FULL) })
+        try Self.check(file.forward { $0.xSync?($1, SQLITE_SYNC_FULL) })
     }
 
-    private static func hasFinalSum(_ page: [UInt8], _ number: Int) -> Bool {
-        page.withUnsafeBytes { PageSum.carried(by: $0) == PageSum.of($0, number: Int64(number)) }
+    private static func hasFinalChecksum(_ page: [UInt8], _ number: Int) -> Bool {
+        page.withUnsafeBytes {
+            PageChecksum.stored(in: $0) == PageChecksum.of($0, number: Int64(number))
+        }
     }
 
     private static func offset(of number: Int) -> Int64 { Int64(number - 1) * Int64(pageSize) }
 
-    private static func bytes(_ sum: UInt64) -> [UInt8] {
-        withUnsafeBytes(of: sum.littleEndian) { Array($0) }
+    private static func bytes(_ checksum: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: checksum.littleEndian) { Array($0) }
     }
 
     private static func check(_ code: Int32?) throws(StoreError) {

@@ -47,20 +47,20 @@ struct SQLiteResidue: ResidueRemoval {
         }
         let next: ResidueStep = number > 1 ? .pages(through: number) : .log
         if suspects.isEmpty { return next }
-        return try whileCheckpointed { sweep, watch in
-            try sweep.clear(suspects.reversed(), watch: watch)
+        return try whileCheckpointed { sweep, monitor in
+            try sweep.clear(suspects.reversed(), monitor: monitor)
             return next
         }
     }
 
     private func whileCheckpointed(
-        _ body: (PageSweep, PageWatch) throws -> ResidueStep
+        _ body: (PageSweep, PageMonitor) throws -> ResidueStep
     ) throws -> ResidueStep {
-        try records.withWriter { db, watch in
-            try LogCheckpoint.copy.run(on: db, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
+        try records.withWriter { db, monitor in
+            try WALCheckpoint.copy.run(on: db, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
             // The writer's cached pages would carry their old gaps back into the log.
             defer { db.releaseMemory() }
-            return try body(PageSweep(db), watch)
+            return try body(PageSweep(db), monitor)
         }
     }
 }

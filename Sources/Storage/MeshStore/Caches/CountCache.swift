@@ -28,13 +28,13 @@ final class CountCache: Sendable {
     func beginTransaction() { state.withLock { $0.isWriting = true } }
 
     /// Discards the counts unless the transaction has committed and only extended intact logs.
-    func endTransaction(_ result: Result<Committed, StoreError>) {
+    func endTransaction(_ result: Result<CommittedTransaction, StoreError>) {
         state.withLock { state in
             state.isWriting = false
             state.generation += 1
-            guard case .success(let committed) = result, committed.damage.isEmpty,
-                committed.conclusion.counts.damaged == 0,
-                let growth = committed.conclusion.growth.byScope
+            guard case .success(let committed) = result, committed.corruptItems.isEmpty,
+                committed.outcome.counts.corrupt == 0,
+                let growth = committed.outcome.growth.byScope
             else { return state.counts = nil }
             for (scope, count) in growth where count > 0 {
                 let sum = (state.counts?[scope] ?? 0).addingReportingOverflow(count)

@@ -21,7 +21,7 @@ final class ReadCaches: Sendable {
     /// Values that the store's users compute from a scope, by their type.
     let derived: ScopedCache<ObjectIdentifier, any Sendable> = ScopedCache(capacity: 64)
     /// Valid for one feed position, so it needs no invalidation.
-    let bookmarks = Mutex(Bookmarks())
+    let bookmarks = Mutex(BookmarkCache())
     let counts = CountCache()
     /// Validity flags for external caches, by the key's hash. A collision only invalidates early.
     fileprivate let watches: ScopedCache<Int, Never> = ScopedCache(capacity: 32_768)
@@ -35,17 +35,18 @@ final class ReadCaches: Sendable {
         if touchesPolicies { invalidatePolicies() }
         // These come last, so that a new validity flag never covers a stale entry of the above.
         let touchesTokens: Bool =
-            touched.touchesMesh && touched.scopes.contains { $0.namespace == AppToken.namespace }
-        if touched.areUnknown || touchesTokens { endAccess() }
+            touched.touchesSystemScopes
+            && touched.scopes.contains { $0.namespace == AppToken.namespace }
+        if touched.areUnknown || touchesTokens { invalidateAccess() }
         watches.invalidate(touched) { $0.hashValue }
     }
 
     func invalidatePolicies() {
         policies.removeAll()
-        endAccess()
+        invalidateAccess()
     }
 
-    func endAccess() { access.withLock { exchange(&$0, with: Validity()).end() } }
+    func invalidateAccess() { access.withLock { exchange(&$0, with: Validity()).invalidate() } }
 
     /// Call after another process has committed.
     func invalidateAll() {
@@ -68,7 +69,7 @@ extension StoreReader {
         -> [UInt8]
     {
         let entry = caches.lists.lookUp(query, in: scope)
-        if let known = entry.value { return known }
+        if let cached = entry.value { return cached }
         let page: [UInt8] = try encode()
         caches.lists.fill(entry, with: page, for: query, in: scope)
         return page

@@ -23,7 +23,7 @@ final class ScopedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
         mutating func didRemove(_ entry: Entry) {
             cost -= entry.cost
-            entry.validity.end()
+            entry.validity.invalidate()
         }
 
         mutating func remove(_ scope: Scope) {
@@ -67,7 +67,7 @@ final class ScopedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func fill(_ reserved: Entry, with value: Value, for key: Key, in scope: Scope) {
         let cost: Int = cost(key, value)
         state.withLock { state in
-            guard reserved.validity.holds, cost <= entryCostMax,
+            guard reserved.validity.isValid, cost <= entryCostMax,
                 state.entries[scope]?[key]?.value == nil
             else { return }
             let isFull: Bool = state.cost - reserved.cost + cost > capacity

@@ -32,13 +32,13 @@ struct ExpiringKeys: Sendable {
         var names: Set<KeyName> = []
         for entry in entries {
             switch entry {
-            case .went(let name, _): names.insert(name)
-            case .came(let scope, let held, _):
+            case .removed(let name, _): names.insert(name)
+            case .added(let scope, let held, _):
                 guard held.record.kind == .delete || held.record.lifetime != nil else { continue }
                 names.insert(KeyName(scope: scope, key: held.record.key))
             }
         }
-        return end == position ? nil : (names.filter { !$0.scope.isOfMesh }, end)
+        return end == position ? nil : (names.filter { !$0.scope.isBuiltIn }, end)
     }
 
     /// Returns nil if the key does not expire, or if that is up to another site.

@@ -86,7 +86,7 @@ struct ExpiryQueue {
         while case let page = try notes.page(.expiry, from: Self.progressName, limit: 4096),
             !page.isEmpty
         {
-            try notes.update(.expiry, removing: page.map(\.name), keeping: [])
+            try notes.update(.expiry, removing: page.map(\.name), putting: [])
         }
         earliest = [:]
     }
@@ -121,24 +121,24 @@ struct ExpiryQueue {
         writer.u64(progress.running)
         writer.short(progress.epoch)
         writer.short(progress.position.description.utf8)
-        var kept: [(name: [UInt8], value: [UInt8])] = [
+        var written: [(name: [UInt8], value: [UInt8])] = [
             (Self.progressName, Self.withChecksum(writer.bytes))
         ]
         var removed: [[UInt8]] = []
         for (id, (old, new)) in updates {
             if let new {
-                kept.append((id, Self.withChecksum(new.encoded)))
+                written.append((id, Self.withChecksum(new.encoded)))
             } else {
                 removed.append(id)
             }
             for index in Index.allCases where index.time(of: old) != index.time(of: new) {
                 if let time = index.time(of: old) { removed.append(index.name(id, at: time)) }
                 guard let time = index.time(of: new) else { continue }
-                kept.append((index.name(id, at: time), [0]))
+                written.append((index.name(id, at: time), [0]))
                 earliest[index] = min(earliest[index] ?? time, time)
             }
         }
-        try notes.update(.expiry, removing: removed, keeping: kept)
+        try notes.update(.expiry, removing: removed, putting: written)
     }
 
     private func head(of index: Index) throws -> [(time: UInt64, id: ID)] {

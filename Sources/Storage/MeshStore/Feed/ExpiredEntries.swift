@@ -12,7 +12,9 @@ extension RecordSnapshot {
         among skipped: [Author: [ClosedRange<UInt64>]], in scope: Scope, root: RootDocument
     ) throws -> UInt64 {
         let states: [KeyState] = try purgeListStates(of: scope)
-        guard !states.isEmpty, let key = BuiltIn.policyKey(of: scope.namespace) else { return 0 }
+        guard !states.isEmpty, let key = SystemNamespaces.policyKey(of: scope.namespace) else {
+            return 0
+        }
         // The lists of other merge kinds hold superseded versions, which no consumer misses.
         let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
         guard PolicyDocument.ordered(bodies, root: root).first?.policy.merge == .log else {
@@ -31,9 +33,9 @@ extension RecordSnapshot {
     }
 
     /// Whether a live record or a purge list proves that the scope existed at a position.
-    func held(_ scope: Scope, at position: FeedPosition) throws -> Bool {
+    func existed(_ scope: Scope, at position: FeedPosition) throws -> Bool {
         for (log, _) in try heads(in: scope, limit: .max) {
-            let first: FeedPosition? = try firstTold(of: log, after: 0, limit: 1).position
+            let first: FeedPosition? = try firstFeedPosition(of: log, after: 0, limit: 1).position
             if let first, first <= position { return true }
         }
         return try purgeListStates(of: scope).flatMap(\.versions)
@@ -41,6 +43,6 @@ extension RecordSnapshot {
     }
 
     private func purgeListStates(of scope: Scope) throws -> [KeyState] {
-        try everything(in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
+        try listAll(in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
     }
 }

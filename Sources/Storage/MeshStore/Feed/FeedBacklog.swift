@@ -15,7 +15,8 @@ extension FeedSubscription {
                 for (log, head) in try snapshot.heads(in: scope, limit: .max) {
                     let read = resets ? 0 : scopes[scope]?.highest(of: log.author) ?? 0
                     guard head.frontier > read,
-                        let first = try snapshot.firstTold(of: log, after: read, limit: 1).position
+                        let first = try snapshot.firstFeedPosition(of: log, after: read, limit: 1)
+                            .position
                     else { continue }
                     // Bounded: the guard has compared the two.
                     count &+= head.frontier - read

@@ -16,13 +16,13 @@ struct FeedTail {
 
     func lastChange(in namespace: String) -> FeedPosition { changes[namespace] ?? floor }
 
-    mutating func advance(to end: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
+    mutating func advance(to end: FeedPosition, touching touched: TouchedKeys) -> FeedUpdate {
         let before: FeedPosition = position
         position = max(position, end)
         for scope in touched.scopes { changes[scope.namespace] = position }
         if touched.areUnknown || changes.count > Self.namespacesMax {
             (changes, floor) = ([:], position)
         }
-        return FeedNews(after: before, through: position, touched: touched)
+        return FeedUpdate(after: before, through: position, touched: touched)
     }
 }

@@ -71,7 +71,7 @@ package struct PagedFeed: Sendable {
     package let epoch: [UInt8]
     private let horizon: FeedPosition
     /// This is set if the consumer stores only a cursor.
-    private let start: FollowerStart?
+    private let start: ConsumerStart?
     private var startsNow: Bool = false
     private let pageSize: Int
     package private(set) var position: FeedPosition
@@ -93,7 +93,7 @@ package struct PagedFeed: Sendable {
     private var erased: Set<Scope> = []
 
     /// Opens the feed for a consumer that stores only a cursor.
-    package init(_ store: StoreReader, from start: FollowerStart, filter: FeedSubscription.Filter) {
+    package init(_ store: StoreReader, from start: ConsumerStart, filter: FeedSubscription.Filter) {
         self.store = store
         self.start = start
         self.filter = filter
@@ -116,30 +116,32 @@ package struct PagedFeed: Sendable {
         startsWithErasures =
             subscription.wantsErasures && subscription.scopes.isEmpty && subscription.cursor == nil
             && !subscription.startsNow
-        var worth: ScopeProgress.Cursor = .unusable
+        var cursorValidity: ScopeProgress.Cursor = .unusable
         position = store.lastPosition
         if let cursor = subscription.cursor {
-            worth = try store.bookmarks.validity(
+            cursorValidity = try store.bookmarks.validity(
                 of: cursor.position, in: cursor.epoch,
                 isOwn: cursor.server == ProgressText.abbreviation(of: store.author.node.array))
-            if worth == .valid { position = cursor.position }
+            if cursorValidity == .valid { position = cursor.position }
             // Scanning the logs finds the unread records, but only the feed has the removals.
-            if worth == .unverified { position = min(position, cursor.position) }
+            if cursorValidity == .unverified { position = min(position, cursor.position) }
         }
-        let held = try store.scopes().filter(filter.includesScope)
-        startsNow = subscription.startsNow && subscription.cursor == nil && !held.isEmpty
-        for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
+        let storedScopes = try store.scopes().filter(filter.includesScope)
+        startsNow = subscription.startsNow && subscription.cursor == nil && !storedScopes.isEmpty
+        for scope in Set(storedScopes).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
             var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
             // A scope without progress is newer than the cursor, unless the filter was widened.
             if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
                 progress.expectsAll =
-                    try worth != .valid || !store.read { try $0.held(scope, at: cursor.position) }
+                    try cursorValidity != .valid
+                    || !store.read { try $0.existed(scope, at: cursor.position) }
             }
-            progress.resume(with: worth, filter: fingerprint)
+            progress.resume(with: cursorValidity, filter: fingerprint)
             if subscription.resets { progress.requireReset() }
             if fingerprint != nil, progress.erasures != ErasureProgress() {
-                progress.erasures.compare(with: try store.read { try applied(in: scope, $0) })
+                progress.erasures.compare(
+                    with: try store.read { try completedErasures(in: scope, $0) })
             }
             if fingerprint != nil { unplanned.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
@@ -165,10 +167,10 @@ package struct PagedFeed: Sendable {
             }
             for scope in changed { try countExpired(in: scope, from: snapshot) }
             // A cursor may pass a corrupt row, because the repaired record gets a new position.
-            return snapshot.damage.isEmpty || start != nil ? page : nil
+            return snapshot.corruptItems.isEmpty || start != nil ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
-        if store.purging.hasOutrun(previous, since: horizon) { throw Interruption.outrun }
+        if store.purging.isBeforeHorizon(previous, since: horizon) { throw Interruption.outrun }
         guard let page else { throw Interruption.corruptRow }
         return page
     }
@@ -223,9 +225,9 @@ package struct PagedFeed: Sendable {
         from snapshot: any RecordSnapshot, at now: Duration
     ) throws {
         let heads = try snapshot.heads(in: scope, limit: .max)
-        let survey = ScopeSurvey(
-            heads: heads.reversed(), sealed: try snapshot.sealedLogs(in: scope),
-            revoked: try snapshot.facts(Needs()).revoked,
+        let survey = ScopeSnapshot(
+            heads: heads.reversed(), summarised: try snapshot.summarisedLogs(in: scope),
+            revoked: try snapshot.fetch(ReadSet()).revoked,
             isRepairing: try store.repairs.isRepairing(scope, in: snapshot),
             writer: store.author)
         if skips {
@@ -233,7 +235,7 @@ package struct PagedFeed: Sendable {
         } else {
             try followers[scope]?.verify(position, against: survey) { log, sequence in
                 page.work += 1
-                return try snapshot.firstTold(of: log, after: sequence, limit: 1).position
+                return try snapshot.firstFeedPosition(of: log, after: sequence, limit: 1).position
             }
             let items = try followers[scope]?.plan(survey, at: now, commit: snapshot.commitID)
             for item in items ?? [] { page.add(item) }
@@ -347,7 +349,9 @@ package struct PagedFeed: Sendable {
     }
 
     /// The erasures of a scope, once the snapshot has no record that they cover.
-    private func applied(in scope: Scope, _ snapshot: any RecordSnapshot) throws -> ErasureSet? {
+    private func completedErasures(in scope: Scope, _ snapshot: any RecordSnapshot) throws
+        -> ErasureSet?
+    {
         try store.purging.erasures[scope].flatMap {
             try Eraser.isPending($0, of: scope, snapshot) ? nil : $0
         }
@@ -362,7 +366,7 @@ package struct PagedFeed: Sendable {
             erased = Set(store.purging.erasures.keys.filter(filter.includesScope))
         }
         for scope in erased.sorted() {
-            guard let set = try applied(in: scope, snapshot) else { continue }
+            guard let set = try completedErasures(in: scope, snapshot) else { continue }
             if followers[scope] == nil {
                 followers[scope] = ScopeFollower(newScope: scope, filter: filter.fingerprint(scope))
             }
@@ -395,9 +399,9 @@ package struct PagedFeed: Sendable {
 extension FeedEntry {
     var parts: (scope: Scope, key: RecordKey, version: StoredVersion?) {
         switch self {
-        case .came(let scope, let held, let position):
+        case .added(let scope, let held, let position):
             (scope, held.record.key, StoredVersion(held, at: position))
-        case .went(let name, _): (name.scope, name.key, nil)
+        case .removed(let name, _): (name.scope, name.key, nil)
         }
     }
 }

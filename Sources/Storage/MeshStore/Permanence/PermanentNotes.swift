@@ -9,7 +9,7 @@ internal import MeshRules
 struct PermanentNotes {
     let notes: any NoteStore
     /// An erasure lets its reader test guesses of the keys, so it is encrypted like the records.
-    let seal: StorageSeal?
+    let cipher: StorageCipher?
 
     /// Returns the intact entries, and deletes the corrupt ones.
     ///
@@ -28,7 +28,7 @@ struct PermanentNotes {
             let ids: [Digest] = [Digest(name), entry?.record.id].compactMap { $0 }
             if held.isDisjoint(with: ids) { lostCount += 1 }
             // A note that cannot be deleted is found again at the next start.
-            try? notes.keep(.permanent, name, value: nil)
+            try? notes.put(.permanent, name, value: nil)
         }
         return (entries, lostCount)
     }
@@ -39,22 +39,22 @@ struct PermanentNotes {
             if let entry {
                 added.append((id.array, encode(entry)))
             } else {
-                try notes.keep(.permanent, id.array, value: nil)
+                try notes.put(.permanent, id.array, value: nil)
             }
         }
-        if !added.isEmpty { try notes.keep(.permanent, added) }
+        if !added.isEmpty { try notes.put(.permanent, added) }
     }
 
     private func encode(_ entry: PermanentSet.Entry) -> [UInt8] {
         var writer = WireWriter()
         writer.short((entry.arrival?.description ?? "").utf8)
         writer.append(entry.copy.encoded)
-        return seal?.seal(writer.bytes) ?? writer.bytes
+        return cipher?.encrypt(writer.bytes) ?? writer.bytes
     }
 
     private func decode(_ value: [UInt8]) throws(WireError) -> PermanentSet.Entry {
         // A note may predate encryption. `load` rejects a corrupt one by its hash.
-        var reader = WireReader(seal?.open(value) ?? value)
+        var reader = WireReader(cipher?.decrypt(value) ?? value)
         let arrival = FeedPosition(String(decoding: try reader.short(), as: UTF8.self))
         let copy = try RecordCopy(decoding: try reader.take(reader.left))
         return PermanentSet.Entry(

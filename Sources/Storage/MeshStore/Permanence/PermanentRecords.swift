@@ -20,7 +20,7 @@ package struct PermanentRecords: Sendable {
 
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
-    private var notes: PermanentNotes { PermanentNotes(notes: store.notes, seal: store.seal) }
+    private var notes: PermanentNotes { PermanentNotes(notes: store.notes, cipher: store.cipher) }
 
     /// Whether a token was revoked, even if no log holds that revocation any more.
     package func revokes(_ token: AppToken, in scope: Scope) throws -> Bool {
@@ -82,12 +82,12 @@ package struct PermanentRecords: Sendable {
     }
 
     /// Call this after a commit and before the next transaction, which must refuse what was erased.
-    func note(_ conclusion: Conclusion) throws {
-        let touched: TouchedKeys = conclusion.touched
-        guard touched.touchesMesh else { return }
+    func note(_ outcome: TransactionResult) throws {
+        let touched: TouchedKeys = outcome.touched
+        guard touched.touchesSystemScopes else { return }
         store.permanentSet.withLock { set in
             // A revocation can remove copies, and close a site whose erasures then need some.
-            if touched.areUnknown || !conclusion.revoked.isEmpty { set.markAllChanged() }
+            if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.isOfGroup) : [])
             set.markChanged(touched.wholeScopes)
@@ -167,7 +167,7 @@ package struct PermanentRecords: Sendable {
     /// A record that a log has held does not depend on its endorsement.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
-        return entry.record.stands(under: root)
+        return entry.record.isValid(under: root)
             && (entry.arrival != nil || entry.endorsement?.isRetired(under: root) != true)
     }
 
@@ -179,7 +179,7 @@ package struct PermanentRecords: Sendable {
         var (added, isFull): ([Entry], Bool) = ([], false)
         store.permanentSet.withLock { set in
             for entry in valid {
-                guard set.hasRoom(for: entry, isCentral: isCentral) else {
+                guard set.hasCapacity(for: entry, isCentral: isCentral) else {
                     isFull = true
                     continue
                 }

@@ -55,7 +55,7 @@ struct PermanentSet {
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
 
-    func hasRoom(for entry: Entry, isCentral: Bool) -> Bool {
+    func hasCapacity(for entry: Entry, isCentral: Bool) -> Bool {
         guard entry.record.kind == .tokenRevocation, self[entry.record] == nil else { return true }
         guard count(in: entry.record.name.scope) < Self.tokenRevocationsMax else { return false }
         guard let endorser = entry.endorsement?.certificate else { return true }

@@ -193,7 +193,7 @@ package final class Republisher: Sendable {
                     orphans.insert(record)
                 }
             }
-            return (missing, snapshot.damage.isEmpty ? orphans : [])
+            return (missing, snapshot.corruptItems.isEmpty ? orphans : [])
         }
     }
 

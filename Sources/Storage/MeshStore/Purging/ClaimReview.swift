@@ -25,13 +25,13 @@ struct ClaimReview {
     /// - Parameter home: the site's `_status` scope.
     /// - Returns: when to look at the remaining claims again; nil if there are none.
     /// - Throws: An overflow of one claim's list only after the other claims are answered.
-    func run(in home: Scope) throws -> Duration? {
+    func run(in statusScope: Scope) throws -> Duration? {
         let states: [KeyState] = try store.list(
-            home, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
+            statusScope, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
         var overflow: ScopeLists.Overflow?
         for state in states {
             try pause()
-            do { try answer(state, in: home) } catch let error as ScopeLists.Overflow {
+            do { try resolve(state, in: statusScope) } catch let error as ScopeLists.Overflow {
                 overflow = error
             }
         }
@@ -40,11 +40,11 @@ struct ClaimReview {
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 
-    private func answer(_ claim: KeyState, in home: Scope) throws {
+    private func resolve(_ claim: KeyState, in statusScope: Scope) throws {
         let puts: [StoredVersion] = claim.versions.filter { $0.record.kind == .put }
         guard try puts.allSatisfy({ try review($0) }) else { return }
-        let answer = Write(.delete, claim.key, condition: .matches([claim.etag]))
-        try writer.purges.write([WriteRequest(scope: home, writes: [answer])])
+        let tombstone = Write(.delete, claim.key, condition: .matches([claim.etag]))
+        try writer.purges.write([WriteRequest(scope: statusScope, writes: [tombstone])])
     }
 
     /// - Returns: false if this server cannot decide all of the claim yet.
@@ -63,16 +63,16 @@ struct ClaimReview {
 
         let scan = try ScopeScan(claim.scope, in: store, pause: pause)
         let ledger: PurgeLedger = try store.read { try StoredLedger(of: claim.scope, in: $0).value }
-        var facts = PurgeClaim.Evidence()
-        facts.onceListed = ledger.entries.union(lists.listed)
-        (facts.known, facts.hasLostCentre) = (scan.known, hasLostCentre)
-        facts.stored = try scan.stored(among: claim.entries.subtracting(facts.onceListed))
+        var evidence = PurgeClaim.Evidence()
+        evidence.onceListed = ledger.entries.union(lists.listed)
+        (evidence.known, evidence.hasLostCentre) = (scan.known, hasLostCentre)
+        evidence.stored = try scan.stored(among: claim.entries.subtracting(evidence.onceListed))
         let departures: [NodeID: [UInt8]] = try store.peers.departures()
-        facts.represented = Set(claim.entries.logs.keys.map(\.node)).filter {
+        evidence.represented = Set(claim.entries.logs.keys.map(\.node)).filter {
             $0 == claimant || departures[$0] != nil || store.revoked.contains($0)
         }
-        facts.age = version.position.age(at: now)
-        let (confirmed, isFinal): (DotSet, Bool) = claim.judge(facts)
+        evidence.age = version.position.age(at: now)
+        let (confirmed, isFinal): (DotSet, Bool) = claim.validate(evidence)
         try writer.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
         return isFinal
     }

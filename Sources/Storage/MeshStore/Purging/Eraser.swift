@@ -22,7 +22,8 @@ package struct Eraser: Sendable {
             try all.filter { scope, erasures in
                 if try Self.isPending(erasures, of: scope, snapshot) { return true }
                 // Release 0.2.0 confirms an erasure without removing the parts of files.
-                return try snapshot.mark(Self.partsMark(of: scope)) != Self.hash(of: erasures)
+                return try snapshot.metadata(Self.partsErasedKey(of: scope))
+                    != Self.hash(of: erasures)
                     && snapshot.hasFileParts(in: scope)
             }.map { ($0.key, $0.value) }
         }
@@ -31,7 +32,7 @@ package struct Eraser: Sendable {
     /// Whether a scope has files, or had some when it was erased here.
     package static func concernsFiles(_ scope: Scope, in store: StoreReader) throws -> Bool {
         try store.read {
-            try $0.mark(Self.hadFilesMark(of: scope)) != nil || $0.hasFileParts(in: scope)
+            try $0.metadata(Self.hadFilesKey(of: scope)) != nil || $0.hasFileParts(in: scope)
         }
     }
 
@@ -45,7 +46,7 @@ package struct Eraser: Sendable {
         of scope: Scope, _ erasures: ErasureSet, pause: @escaping () throws -> Void
     ) throws {
         if try Self.concernsFiles(scope, in: store) {
-            try writer.purges.run(.mark(Self.hadFilesMark(of: scope), [1]))
+            try writer.purges.run(.metadata(Self.hadFilesKey(of: scope), [1]))
         }
         let scan = try ScopeScan(scope, in: store, pause: pause)
         for (log, head) in scan.logs {
@@ -65,8 +66,8 @@ package struct Eraser: Sendable {
 
     /// Records in the database that these erasures are complete.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
-        try writer.purges.run(.mark(Self.partsMark(of: scope), Self.hash(of: erasures)))
-        try writer.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
+        try writer.purges.run(.metadata(Self.partsErasedKey(of: scope), Self.hash(of: erasures)))
+        try writer.purges.run(.metadata(Self.erasedKey(of: scope), Self.hash(of: erasures)))
     }
 
     private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
@@ -91,13 +92,13 @@ package struct Eraser: Sendable {
 
     static func isPending(
         _ erasures: ErasureSet, of scope: Scope, _ snapshot: any RecordSnapshot
-    ) throws -> Bool { try snapshot.mark(mark(of: scope)) != hash(of: erasures) }
+    ) throws -> Bool { try snapshot.metadata(erasedKey(of: scope)) != hash(of: erasures) }
 
-    private static func mark(of scope: Scope) -> String { "erased/\(scope)" }
+    private static func erasedKey(of scope: Scope) -> String { "erased/\(scope)" }
 
-    private static func partsMark(of scope: Scope) -> String { "parts-erased/\(scope)" }
+    private static func partsErasedKey(of scope: Scope) -> String { "parts-erased/\(scope)" }
 
-    private static func hadFilesMark(of scope: Scope) -> String { "had-files/\(scope)" }
+    private static func hadFilesKey(of scope: Scope) -> String { "had-files/\(scope)" }
 
     private static func hash(of erasures: ErasureSet) -> [UInt8] {
         Blake2b.hash(erasures.ids.flatMap(\.utf8)).array

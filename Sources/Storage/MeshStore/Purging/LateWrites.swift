@@ -14,7 +14,7 @@ package struct LateWrites {
     /// The first scope of a dropped namespace that has late writes. Only central servers keep them.
     package func firstScope(in namespace: String) throws -> Scope? {
         guard store.identity.certificate.ticket.isCentral,
-            let name = BuiltIn.policyKey(of: namespace),
+            let name = SystemNamespaces.policyKey(of: namespace),
             let policies = try store.get(name.key, in: name.scope)
         else { return nil }
         let drop: PolicyDocument? = PolicyDocument.ordered(

@@ -46,9 +46,9 @@ struct ListRecovery {
         let hasLostMisdated: Bool = !ledger.misdated.subtracting(lists.misdated).isEmpty
         guard mayBeForged || hasLostMisdated || !ledger.lost.isEmpty else { return }
         let scan = try ScopeScan(scope, in: store, pause: pause)
-        if mayBeForged, let kept = ledger.trusted(among: scan.known) {
+        if mayBeForged, let trusted = ledger.trusted(among: scan.known) {
             barriers.set(ledger.entries, for: scope, generation: barriers.generation)
-            try writer.purges.write(lists.requests(keeping: kept, knownCount: scan.knownCount))
+            try writer.purges.write(lists.requests(keeping: trusted, knownCount: scan.knownCount))
         }
         try writer.purges.write(
             writer.purges.lists(of: scope).requests(

@@ -14,19 +14,19 @@ internal import Synchronization
 /// between.
 final class PurgeBarriers: Sendable {
     /// The name of a metadata value that is non-empty while any scope has a barrier.
-    private static let mark: String = "barriers"
+    private static let metadataKey: String = "barriers"
 
     private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
-    private let cutCount: Atomic<Int> = Atomic(0)
+    private let listRemovals: Atomic<Int> = Atomic(0)
 
     init(_ snapshot: any RecordSnapshot) throws {
-        if try Self.isMarked(in: snapshot) { try raise(from: snapshot) { _ in true } }
+        if try Self.hasBarriers(in: snapshot) { try raise(from: snapshot) { _ in true } }
     }
 
     var all: [Scope: DotSet] { sets.withLock { $0 } }
 
     /// This changes whenever a revocation removes purge lists.
-    var generation: Int { cutCount.load(ordering: .sequentiallyConsistent) }
+    var generation: Int { listRemovals.load(ordering: .sequentiallyConsistent) }
 
     /// Has no effect if lists were removed since `generation`, as the barrier may be incomplete.
     func set(_ barrier: DotSet, for scope: Scope, generation: Int) {
@@ -36,30 +36,30 @@ final class PurgeBarriers: Sendable {
     }
 
     /// Call this after a commit and before the next transaction.
-    func note(_ conclusion: Conclusion, in records: any RecordStore) throws {
-        guard !conclusion.revoked.isEmpty else { return }
-        let cut: Set<Scope> = conclusion.touched.wholeScopes
-        guard cut.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
-        cutCount.add(1, ordering: .sequentiallyConsistent)
+    func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
+        guard !outcome.revoked.isEmpty else { return }
+        let affected: Set<Scope> = outcome.touched.wholeScopes
+        guard affected.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
+        listRemovals.add(1, ordering: .sequentiallyConsistent)
         try records.read { snapshot in
-            try raise(from: snapshot) { cut.contains(PurgeList.scope(for: $0)) }
+            try raise(from: snapshot) { affected.contains(PurgeList.scope(for: $0)) }
         }
     }
 
     /// Tells the next process whether it has to read the ledgers.
     func save(using writer: StoreWriter) throws {
         let isRaised: Bool = !all.isEmpty
-        guard try writer.reader.read(Self.isMarked) != isRaised else { return }
-        try writer.purges.run(.mark(Self.mark, isRaised ? [1] : []))
+        guard try writer.reader.read(Self.hasBarriers) != isRaised else { return }
+        try writer.purges.run(.metadata(Self.metadataKey, isRaised ? [1] : []))
     }
 
-    private static func isMarked(in snapshot: any RecordSnapshot) throws -> Bool {
-        try snapshot.mark(mark)?.isEmpty == false
+    private static func hasBarriers(in snapshot: any RecordSnapshot) throws -> Bool {
+        try snapshot.metadata(metadataKey)?.isEmpty == false
     }
 
     private func raise(from snapshot: any RecordSnapshot, where isAffected: (Scope) -> Bool) throws
     {
-        for scope in try snapshot.scopes() where !scope.isOfMesh && isAffected(scope) {
+        for scope in try snapshot.scopes() where !scope.isBuiltIn && isAffected(scope) {
             set(
                 try StoredLedger(of: scope, in: snapshot).value.entries, for: scope,
                 generation: generation)

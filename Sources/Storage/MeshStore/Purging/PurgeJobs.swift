@@ -42,9 +42,9 @@ package struct PurgeJobs: Sendable {
 
     func listRecords(of scope: Scope) throws -> [KeyState] {
         try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
-            let states = try snapshot.everything(
+            let states = try snapshot.listAll(
                 in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
-            return snapshot.damage.isEmpty ? states : nil
+            return snapshot.corruptItems.isEmpty ? states : nil
         } ?? { throw ScopeScan.Incomplete() }()
     }
 
@@ -54,7 +54,7 @@ package struct PurgeJobs: Sendable {
 
     /// The last dot in each log of the expired entries that had future timestamps. An erasure needs
     /// these, because its time limit does not cover such entries.
-    package func misdatedPlaces(in scope: Scope) throws -> [Dot] {
+    package func misdatedDots(in scope: Scope) throws -> [Dot] {
         let misdated: DotSet = try lists(of: scope).misdated
         if misdated.isEmpty { return [] }
         // A forged sequence number beyond a frontier would erase later writes of the key.
@@ -65,25 +65,25 @@ package struct PurgeJobs: Sendable {
     func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
         -> FeedTimeline
     {
-        let mark = "timeline/\(name)"
-        let stored = FeedTimeline(decoding: try store.read { try $0.mark(mark) })
+        let metadataKey = "timeline/\(name)"
+        let stored = FeedTimeline(decoding: try store.read { try $0.metadata(metadataKey) })
         var timeline = stored
         timeline.note(end: store.lastPosition, at: now, interval: interval, span: span)
-        if timeline != stored { try run(.mark(mark, timeline.encoded)) }
+        if timeline != stored { try run(.metadata(metadataKey, timeline.encoded)) }
         return timeline
     }
 
     /// Makes cursors before a position unusable. Call it before the feed loses a deletion.
     func raiseHorizon(to position: FeedPosition) throws(StoreError) {
         guard position > store.purging.horizon else { return }
-        try run(.mark(PurgeState.horizonMark, Array(position.description.utf8)))
+        try run(.metadata(PurgeState.horizonKey, Array(position.description.utf8)))
         store.purging.raiseHorizon(to: position)
     }
 
     /// Deletes the feed's notices of removed records up to a position, and with them their keys.
     package func forgetNotices(through position: FeedPosition) throws {
         while let last = try store.read({
-            try $0.lastNotice(through: position, limit: Self.noticesPerJob)
+            try $0.lastRemoval(through: position, limit: Self.noticesPerJob)
         }) {
             try raiseHorizon(to: last)
             try run(.forgetNotices(through: last))

@@ -30,8 +30,8 @@ struct PurgeListing {
     /// - Returns: Whether tombstones were left for another round.
     func listTombstones(olderThan period: Duration) throws -> Bool {
         let broken = Set(
-            scan.logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
-        var plan = TombstonePlan(rule, period: period, lives: scan.lives) {
+            scan.logs.filter { !$0.head.isIntact || !$0.head.hasFirstCommit }.map(\.log.author))
+        var plan = TombstonePlan(rule, period: period, generations: scan.generations) {
             isSettled($0.node) && !broken.contains($0)
         }
         return try run(&plan) && plan.isFull
@@ -45,7 +45,7 @@ struct PurgeListing {
     /// - Returns: Whether a list has grown.
     @discardableResult
     private func run(_ plan: inout some PurgePlan) throws -> Bool {
-        var forgotten = scan.sealed
+        var forgotten = scan.summarised
         for (log, head) in scan.logs {
             forgotten[log.author] = nil
             let isFinished = try scan.read(log, through: head.frontier) { page in

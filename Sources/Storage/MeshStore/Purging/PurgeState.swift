@@ -20,14 +20,14 @@ package final class PurgeState: Sendable {
     }
 
     /// The documents that have changed since the purger last looked.
-    struct News {
+    struct PendingChanges {
         /// A policy or a revocation, which may concern any scope.
-        var isGeneral = true
+        var affectsAll = true
         var audiences: Set<Audience> = []
         /// The `_status` scopes in which a purge claim may have been written or answered.
         var claims: Set<Scope> = []
 
-        var isEmpty: Bool { !isGeneral && audiences.isEmpty && claims.isEmpty }
+        var isEmpty: Bool { !affectsAll && audiences.isEmpty && claims.isEmpty }
     }
 
     private struct Policies {
@@ -35,12 +35,12 @@ package final class PurgeState: Sendable {
         var drops: [String: PolicyDocument] = [:]
     }
 
-    static let horizonMark = "horizon"
+    static let horizonKey = "horizon"
 
-    let news = Mutex(News())
+    let pending = Mutex(PendingChanges())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
     /// A revocation may have restored listed records in these scopes, so they need a sweep.
-    let cutScopes: Mutex<Set<Scope>> = Mutex([])
+    let revokedScopes: Mutex<Set<Scope>> = Mutex([])
     let barriers: PurgeBarriers
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
@@ -48,19 +48,21 @@ package final class PurgeState: Sendable {
     private let policies: Mutex<Policies> = Mutex(Policies())
     private let horizonPosition: Mutex<FeedPosition>
     private let root: RootDocument
-    private let turns: DispatchQueue = DispatchQueue(label: "mesh.purge")
+    private let serialQueue: DispatchQueue = DispatchQueue(label: "mesh.purge")
 
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
         barriers = try PurgeBarriers(snapshot)
-        let text = try snapshot.mark(Self.horizonMark).map { String(decoding: $0, as: UTF8.self) }
+        let text = try snapshot.metadata(Self.horizonKey).map {
+            String(decoding: $0, as: UTF8.self)
+        }
         horizonPosition = Mutex(text.flatMap(FeedPosition.init) ?? .beginning)
     }
 
     /// Makes retention and erasure take turns. Both write back what they have read, so retention
     /// could otherwise restore an erased record or lower the feed's horizon. Calls must not nest.
     package func exclusively<T>(_ work: () throws -> T) rethrows -> T {
-        try turns.sync(execute: work)
+        try serialQueue.sync(execute: work)
     }
 
     /// The erasures that are in force.
@@ -78,13 +80,13 @@ package final class PurgeState: Sendable {
     package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
 
     /// Whether a cursor lies before the horizon. One at the beginning has missed nothing.
-    package func hasOutrun(_ position: FeedPosition) -> Bool {
+    package func isBeforeHorizon(_ position: FeedPosition) -> Bool {
         position > .beginning && position < horizon
     }
 
     /// Whether the horizon has passed a connected consumer, which began when it was at `start`.
-    package func hasOutrun(_ position: FeedPosition, since start: FeedPosition) -> Bool {
-        horizon != start && hasOutrun(position)
+    package func isBeforeHorizon(_ position: FeedPosition, since start: FeedPosition) -> Bool {
+        horizon != start && isBeforeHorizon(position)
     }
 
     /// The first scope of a namespace in which retention is blocked, and the reason.
@@ -103,26 +105,26 @@ package final class PurgeState: Sendable {
     }
 
     /// Call this after a commit and before the next transaction.
-    func note(_ conclusion: Conclusion, in records: any RecordStore) throws {
-        defer { notifyPurger(of: conclusion) }
-        try barriers.note(conclusion, in: records)
+    func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
+        defer { notifyPurger(of: outcome) }
+        try barriers.note(outcome, in: records)
     }
 
-    private func notifyPurger(of conclusion: Conclusion) {
-        guard conclusion.touched.touchesMesh else { return }
-        if !conclusion.revoked.isEmpty {
-            cutScopes.withLock { $0.formUnion(conclusion.touched.wholeScopes) }
+    private func notifyPurger(of outcome: TransactionResult) {
+        guard outcome.touched.touchesSystemScopes else { return }
+        if !outcome.revoked.isEmpty {
+            revokedScopes.withLock { $0.formUnion(outcome.touched.wholeScopes) }
         }
-        let documents = conclusion.touched.scopes.filter {
+        let documents = outcome.touched.scopes.filter {
             $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
         }
-        let claims: Set<Scope> = conclusion.touched.wholeScopes.union(
-            conclusion.touched.names.filter { $0.key.utf8.starts(with: PurgeClaim.keyPrefix) }
+        let claims: Set<Scope> = outcome.touched.wholeScopes.union(
+            outcome.touched.names.filter { $0.key.utf8.starts(with: PurgeClaim.keyPrefix) }
                 .map(\.scope))
-        news.withLock {
+        pending.withLock {
             $0.claims.formUnion(claims.filter(CopyCodec.isStatus))
             $0.audiences.formUnion(documents.map(\.audience))
-            if conclusion.touchesPolicies || !conclusion.revoked.isEmpty { $0.isGeneral = true }
+            if outcome.touchesPolicies || !outcome.revoked.isEmpty { $0.affectsAll = true }
         }
     }
 
@@ -149,7 +151,7 @@ package final class PurgeState: Sendable {
 
 extension RecordSnapshot {
     /// All documents under a prefix of a built-in scope.
-    func everything(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
+    func listAll(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
         try list(scope, prefix: prefix, after: nil, limit: .max) { _ in false }
     }
 }

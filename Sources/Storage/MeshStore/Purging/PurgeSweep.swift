@@ -23,7 +23,8 @@ struct PurgeSweep {
 
     /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
     /// - Returns: False if a listed record was too young by this server's clock.
-    func run(noting findings: inout PurgeLedger.Findings, doubt: (DotSet) throws -> Void) throws
+    func run(noting findings: inout PurgeLedger.Findings, onLiveValues: (DotSet) throws -> Void)
+        throws
         -> Bool
     {
         var isComplete = true
@@ -40,7 +41,7 @@ struct PurgeSweep {
                         live.append(row.held.dot)
                     }
                 }
-                if !live.isEmpty { try doubt(live) }
+                if !live.isEmpty { try onLiveValues(live) }
                 if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
                     isComplete = false
                 }
@@ -49,8 +50,8 @@ struct PurgeSweep {
                 if let last = tombstones.map(\.0.position).max() {
                     try writer.purges.raiseHorizon(to: last)
                 }
-                let mayBeSpent = page.rows.isEmpty && scan.sealed[log.author] != nil
-                if !actions.isEmpty || page.hasEmptyCommits || mayBeSpent {
+                let mayBeEmptyLog = page.rows.isEmpty && scan.summarised[log.author] != nil
+                if !actions.isEmpty || page.hasEmptyCommits || mayBeEmptyLog {
                     for part in Self.split(actions) {
                         try writer.purges.run(.rows(log, page.range, part))
                     }
@@ -78,10 +79,10 @@ struct PurgeSweep {
 
     /// Restores the rows that were hidden for lists which a revocation has cut off.
     func restoreUnlisted(except barrier: DotSet) throws {
-        let hider = LogName(scope: scope, author: PurgeJob.hider.author)
-        var needs = Needs()
-        needs.undo[hider] = 1...PurgeJob.hider.sequence
-        let hidden = try writer.reader.read { try $0.facts(needs).undo[hider] ?? [] }
+        let hider = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
+        var reads = ReadSet()
+        reads.undo[hider] = 1...PurgeJob.placeholderSuccessor.sequence
+        let hidden = try writer.reader.read { try $0.fetch(reads).undo[hider] ?? [] }
         var rest = hidden.filter { row in
             !lists.listed.contains(row.held.dot)
                 && (row.held.record.kind == .delete || !barrier.contains(row.held.dot))

@@ -39,7 +39,8 @@ package struct Purger: Sendable {
 
     /// Whether `run` has anything to look at. It does not read the database.
     package var isDue: Bool {
-        next.remaining(at: store.milliseconds) == .zero || !store.purging.news.withLock(\.isEmpty)
+        next.remaining(at: store.milliseconds) == .zero
+            || !store.purging.pending.withLock(\.isEmpty)
     }
 
     /// Lists and sweeps the scopes that are due.
@@ -49,17 +50,17 @@ package struct Purger: Sendable {
     package mutating func run(_ evidence: PurgeEvidence, pause: @escaping () throws -> Void) throws
     {
         let now = store.milliseconds
-        let news = store.purging.news.withLock {
-            exchange(&$0, with: PurgeState.News(isGeneral: false))
+        let changes = store.purging.pending.withLock {
+            exchange(&$0, with: PurgeState.PendingChanges(affectsAll: false))
         }
         let isCentral: Bool = store.identity.certificate.ticket.isCentral
         // The answer to a claim may concern any scope of a site.
-        if news.isGeneral || (!isCentral && !news.claims.isEmpty) { timers = [:] }
+        if changes.affectsAll || (!isCentral && !changes.claims.isEmpty) { timers = [:] }
         timers = timers.filter {
-            !news.audiences.contains($0.key.audience) && !news.claims.contains($0.key)
+            !changes.audiences.contains($0.key.audience) && !changes.claims.contains($0.key)
         }
-        if news.isGeneral { centreRevocations = nil }
-        if news.isGeneral { discards = Timer(start: 0, wait: .zero) }
+        if changes.affectsAll { centreRevocations = nil }
+        if changes.affectsAll { discards = Timer(start: 0, wait: .zero) }
         next = Timer(start: now, wait: Self.retry)
         // A scope of a namespace with a short retention may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
@@ -67,7 +68,7 @@ package struct Purger: Sendable {
         let discardsInterval: Duration = min(wait, .seconds(3600))
         var failure: (any Error)?
         for scope in try store.scopes()
-        where !scope.isOfMesh || (isCentral && CopyCodec.isStatus(scope)) {
+        where !scope.isBuiltIn || (isCentral && CopyCodec.isStatus(scope)) {
             if timers[scope]?.remaining(at: now) ?? .zero == .zero {
                 try pause()
                 do {
@@ -102,7 +103,7 @@ package struct Purger: Sendable {
     ) throws -> Duration? {
         let times: [UInt64] = try centreRevocations ?? readCentreRevocations()
         centreRevocations = times
-        guard scope.isOfMesh else {
+        guard scope.isBuiltIn else {
             var purge: ScopePurge? = try ScopePurge(scope, in: writer, pause: pause)
             return try purge?.run(evidence, revokedCentres: times.count)
         }

@@ -16,7 +16,7 @@ extension PurgeState {
         {
             return .erased
         }
-        guard let key = BuiltIn.policyKey(of: name.scope.namespace) else { return nil }
+        guard let key = SystemNamespaces.policyKey(of: name.scope.namespace) else { return nil }
         let bodies = try snapshot.versions(of: key).map(\.held.record.body)
         return PolicyDocument.ordered(bodies, root: root).first.flatMap(Removal.init)
     }

@@ -26,12 +26,12 @@ struct ScopePurge {
     private let pause: () throws -> Void
     private var progress: PurgeProgress
     private var ledger: StoredLedger
-    private var mark: String { "purged/\(scope)" }
+    private var progressKey: String { "purged/\(scope)" }
 
     /// Returns nil if the namespace has never had a retention, or while its newest policy is lost:
     /// an older one may have a shorter period.
     init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
-        guard let name = BuiltIn.policyKey(of: scope.namespace),
+        guard let name = SystemNamespaces.policyKey(of: scope.namespace),
             let policies = try writer.reader.get(name.key, in: name.scope)
         else { return nil }
         documents = PolicyDocument.ordered(
@@ -44,7 +44,7 @@ struct ScopePurge {
         }
         (self.writer, self.scope, self.policies, self.pause) = (writer, scope, policies, pause)
         progress = PurgeProgress(
-            decoding: try writer.reader.read { try $0.mark("purged/\(scope)") })
+            decoding: try writer.reader.read { try $0.metadata("purged/\(scope)") })
         ledger = try writer.reader.read { try StoredLedger(of: scope, in: $0) }
     }
 
@@ -59,9 +59,9 @@ struct ScopePurge {
             try ledger.save(with: writer.purges)
             return wait
         }
-        let next: Duration = min(try list(evidence), try sweep())
+        let next: Duration = min(try extendLists(evidence), try sweep())
         try ledger.save(with: writer.purges)
-        if progress != before { try writer.purges.run(.mark(mark, progress.encoded)) }
+        if progress != before { try writer.purges.run(.metadata(progressKey, progress.encoded)) }
         return min(next, try recovered.get())
     }
 
@@ -73,7 +73,7 @@ struct ScopePurge {
         store.purging.obstacles.withLock { $0[scope] = obstacle }
     }
 
-    private mutating func list(_ evidence: PurgeEvidence) throws -> Duration {
+    private mutating func extendLists(_ evidence: PurgeEvidence) throws -> Duration {
         let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
         guard rule.retention != .forever, writer.purges.mayList(scope) else {
             report(nil)
@@ -137,10 +137,10 @@ struct ScopePurge {
             rule(at: store.milliseconds), try writer.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
-        if store.purging.cutScopes.withLock({ $0.contains(scope) }) {
+        if store.purging.revokedScopes.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
-            try writer.purges.run(.mark(mark, progress.encoded))
-            store.purging.cutScopes.withLock { _ = $0.remove(scope) }
+            try writer.purges.run(.metadata(progressKey, progress.encoded))
+            store.purging.revokedScopes.withLock { _ = $0.remove(scope) }
         }
         let isHolding: Bool = ledger.value.isHolding(under: rule)
         let input: [UInt8] =
@@ -170,11 +170,11 @@ struct ScopePurge {
             }
         }
         if rule.verificationDelay > .zero {
-            ledger.value.doubt(lists.listed.subtracting(scan.known), at: rule.now)
+            ledger.value.dispute(lists.listed.subtracting(scan.known), at: rule.now)
         }
         var findings = PurgeLedger.Findings()
         let isComplete: Bool = try sweep.run(noting: &findings) { live in
-            ledger.value.doubt(live, at: rule.now)
+            ledger.value.dispute(live, at: rule.now)
             try ledger.save(with: writer.purges)
         }
         ledger.value.record(

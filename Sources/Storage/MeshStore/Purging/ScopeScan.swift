@@ -26,33 +26,38 @@ struct ScopeScan {
     /// The logs that have a head here, in order.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
     /// The last sequence number of each log that a lineage summary lists.
-    let sealed: [Author: UInt64]
-    private(set) var lives = ScopeLives()
+    let summarised: [Author: UInt64]
+    private(set) var generations = ScopeGenerations()
 
     /// - Parameter pause: Called before each page. It may wait, or throw to end the scan.
     init(_ scope: Scope, in store: StoreReader, pause: @escaping () throws -> Void) throws {
         (self.store, self.pause) = (store, pause)
-        let (sealed, families) = try store.read { snapshot in
-            let sealed = try snapshot.sealedLogs(in: scope)
+        let (summarised, families) = try store.read { snapshot in
+            let summarised = try snapshot.summarisedLogs(in: scope)
             let nodes = Set(try snapshot.heads(in: scope, limit: .max).map(\.log.author.node))
-                .union(sealed.keys.lazy.map(\.node))
-            var needs = Needs()
-            needs.families = Set(nodes.map { FamilyName(scope: scope, node: $0) })
-            return (sealed, try snapshot.facts(needs).families)
+                .union(summarised.keys.lazy.map(\.node))
+            var reads = ReadSet()
+            reads.families = Set(nodes.map { LogFamilyID(scope: scope, node: $0) })
+            return (summarised, try snapshot.fetch(reads).families)
         }
-        self.sealed = sealed
+        self.summarised = summarised
         for (name, family) in families {
-            lives[node: name.node] = family.lives
-            for (life, head) in family.heads.all where !life.isSeal && head.frontier > 0 {
+            generations[node: name.node] = family.generations
+            for (generation, head) in family.heads.all
+            where !generation.isSummary && head.frontier > 0 {
                 logs.append(
-                    (LogName(scope: scope, author: Author(node: name.node, life: life)), head))
+                    (
+                        LogName(
+                            scope: scope, author: Author(node: name.node, generation: generation)),
+                        head
+                    ))
             }
         }
         logs.sort { $0.log < $1.log }
     }
 
     private var ends: [Author: UInt64] {
-        sealed.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
+        summarised.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
     }
 
     /// The records that were written, as far as this server knows.
@@ -83,7 +88,7 @@ struct ScopeScan {
             try pause()
             let page = try store.read { snapshot in
                 let page = try Self.page(of: log, in: (done + 1)...end, snapshot)
-                return snapshot.damage.isEmpty ? page : nil
+                return snapshot.corruptItems.isEmpty ? page : nil
             }
             guard let page else { throw Incomplete() }
             guard try body(page) else { return false }

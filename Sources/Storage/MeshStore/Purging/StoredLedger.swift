@@ -6,20 +6,22 @@ internal import MeshRules
 /// Loads and saves a scope's `PurgeLedger`, the local history of what retention has removed. It is
 /// metadata in the database, so backups and standbys have it.
 struct StoredLedger {
-    private let mark: String
+    private let metadataKey: String
     private var saved: PurgeLedger
     var value: PurgeLedger
 
     init(of scope: Scope, in snapshot: any RecordSnapshot) throws {
-        mark = "ledger/\(scope)"
+        metadataKey = "ledger/\(scope)"
         // A corrupt ledger counts as absent, and the next sweep fills it from the lists.
-        saved = try snapshot.mark(mark).flatMap { try? PurgeLedger(decoding: $0) } ?? PurgeLedger()
+        saved =
+            try snapshot.metadata(metadataKey).flatMap { try? PurgeLedger(decoding: $0) }
+            ?? PurgeLedger()
         value = saved
     }
 
     mutating func save(with jobs: PurgeJobs) throws {
         guard value != saved else { return }
-        try jobs.run(.mark(mark, value.encoded))
+        try jobs.run(.metadata(metadataKey, value.encoded))
         saved = value
     }
 }

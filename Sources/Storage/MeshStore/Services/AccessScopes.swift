@@ -77,43 +77,43 @@ package struct AccessScopes {
     package func recheck() throws {
         let awaited = store.accessState.withLock { $0.awaited }
         if awaited.isEmpty { return }
-        try store.consult { index in
-            for (scope, comparison) in awaited {
-                guard let evidence = try Self.evidence(in: comparison, for: scope, index),
+        try store.readDigests { index in
+            for (scope, agreement) in awaited {
+                guard let evidence = try Self.evidence(in: agreement, for: scope, index),
                     evidence != .differs
                 else { continue }
-                note(evidence, of: scope, awaiting: comparison)
+                note(evidence, of: scope, awaiting: agreement)
             }
         }
     }
 
-    func note(_ comparison: ScopeAgreement, in index: some RecordIndex) throws {
+    func note(_ agreement: ScopeAgreement, in index: some RecordIndex) throws {
         for scope in unconfirmed {
-            guard let evidence = try Self.evidence(in: comparison, for: scope, index) else {
+            guard let evidence = try Self.evidence(in: agreement, for: scope, index) else {
                 continue
             }
-            note(evidence, of: scope, awaiting: comparison.isRepeatable ? comparison : nil)
+            note(evidence, of: scope, awaiting: agreement.isRepeatable ? agreement : nil)
         }
     }
 
     private func note(
-        _ evidence: CatchUp.Evidence, of scope: Scope, awaiting comparison: ScopeAgreement? = nil
+        _ evidence: CatchUp.Evidence, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
     ) {
         store.accessState.withLock { state in
             state.catchUp.note(evidence, of: scope)
-            state.awaited[scope] = evidence == .confirmed ? nil : comparison
+            state.awaited[scope] = evidence == .confirmed ? nil : agreement
         }
     }
 
     private static func evidence(
-        in comparison: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
+        in agreement: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
     ) throws -> CatchUp.Evidence? {
-        guard let isEqual = try comparison.isEqual(scope, in: index) else { return nil }
+        guard let isEqual = try agreement.isEqual(scope, in: index) else { return nil }
         guard isEqual else { return .differs }
         // Two new servers of a site agree with each other before either has met the centre.
         let policies = NamespacePolicy.scope
         if try index.trie(of: policies).states.isEmpty { return .unknown }
-        return try comparison.isEqual(policies, in: index) == false ? .unknown : .confirmed
+        return try agreement.isEqual(policies, in: index) == false ? .unknown : .confirmed
     }
 }
 
@@ -122,13 +122,13 @@ extension StoreReader {
     package func answer(_ turn: SyncTurn, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {
-        try consult { index in
-            var outcome = try session.answer(turn, index)
+        try readDigests { index in
+            var outcome = try session.receive(turn, index)
             if session.turns == 1 { outcome.backfills = historyGaps }
-            guard let comparison = outcome.scopes else { return outcome }
-            try accessScopes.note(comparison, in: index)
+            guard let agreement = outcome.scopes else { return outcome }
+            try accessScopes.note(agreement, in: index)
             try recovery.withLock { $0 }?.noteAgreement {
-                try comparison.isEqual($0, in: index) == true
+                try agreement.isEqual($0, in: index) == true
             }
             return outcome
         }

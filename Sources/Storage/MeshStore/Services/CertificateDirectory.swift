@@ -17,7 +17,7 @@ package struct CertificateDirectory: Sendable {
         /// Certificates that wait for disk space.
         fileprivate let deferred = Mutex<[Certificate]>([])
         /// Every certificate, and the newest of each node in name order.
-        fileprivate let roll = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
+        fileprivate let sortCache = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
         fileprivate let version: Atomic<Int> = Atomic(0)
 
         init(own: Certificate) { self.own = Mutex([own]) }
@@ -33,19 +33,19 @@ package struct CertificateDirectory: Sendable {
 
     func reloadOwn() throws {
         let current = store.identity.certificate
-        let facts = try store.records.read { try $0.facts(.certificates(of: current.node)) }
+        let facts = try store.records.read { try $0.fetch(.certificates(of: current.node)) }
         cache.own.withLock { $0 = facts.certificates[current.node] ?? [current] }
     }
 
     /// Every known certificate of a node, the newest first.
     package func all(of node: NodeID) throws -> [Certificate] {
-        let kept = try stored(of: node)
-        let others = cache.deferred.withLock { $0.filter { $0.node == node } }
-        return others.isEmpty ? kept : Certificate.newestFirst(kept + others)
+        let persisted = try stored(of: node)
+        let deferred = cache.deferred.withLock { $0.filter { $0.node == node } }
+        return deferred.isEmpty ? persisted : Certificate.newestFirst(persisted + deferred)
     }
 
     private func stored(of node: NodeID) throws -> [Certificate] {
-        try store.read { try $0.facts(.certificates(of: node)) }.certificates[node] ?? []
+        try store.read { try $0.fetch(.certificates(of: node)) }.certificates[node] ?? []
     }
 
     package func latest(of node: NodeID) throws -> Certificate? {
@@ -61,12 +61,12 @@ package struct CertificateDirectory: Sendable {
         // This is only a hint, by which the next start links with the same user of the ticket.
         store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
-        try store.records.keep(certificate)
+        try store.records.save(certificate)
         defer { cache.version.add(1, ordering: .releasing) }
         // `repairCopies` adds a copy that cannot be stored now.
         let bytes = certificate.encoded
         store.attempt("store the copy of a certificate") {
-            try store.notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
+            try store.notes.put(.certificate, Blake2b.hash(bytes).array, value: bytes)
         }
         if certificate.node == store.identity.certificate.node { try reloadOwn() }
     }
@@ -78,7 +78,7 @@ package struct CertificateDirectory: Sendable {
             guard StoreError(error).isTransient else { throw error }
             cache.deferred.withLock { list in
                 if list.contains(certificate) { return }
-                list = (list + [certificate]).suffix(StoreLimits.certificatesUnkept)
+                list = (list + [certificate]).suffix(StoreLimits.deferredCertificates)
             }
         }
     }
@@ -98,23 +98,25 @@ package struct CertificateDirectory: Sendable {
     /// The newest certificate of each node, ordered by site and name.
     package func latest() throws -> [Certificate] {
         let all: [Certificate] = try self.all()
-        return cache.roll.withLock { roll in
+        return cache.sortCache.withLock { sortCache in
             // Certificates seldom change, and sorting 10,000 would dominate the request.
-            if roll.all != all { roll = (all, Self.sorted(all)) }
-            return roll.sorted
+            if sortCache.all != all { sortCache = (all, Self.sorted(all)) }
+            return sortCache.sorted
         }
     }
 
     private static func sorted(_ certificates: [Certificate]) -> [Certificate] {
         var newest: [NodeID: Certificate] = [:]
-        for one in certificates {
-            let known = newest[one.node]?.ticket.serial ?? []
-            if known.lexicographicallyPrecedes(one.ticket.serial) { newest[one.node] = one }
+        for candidate in certificates {
+            let known = newest[candidate.node]?.ticket.serial ?? []
+            if known.lexicographicallyPrecedes(candidate.ticket.serial) {
+                newest[candidate.node] = candidate
+            }
         }
         // Sort indices, because certificates are large to move and there may be thousands.
         let all = Array(newest.values)
-        return all.indices.sorted { one, other in
-            (all[one].ticket.site, all[one].ticket.node, all[one].node)
+        return all.indices.sorted { candidate, other in
+            (all[candidate].ticket.site, all[candidate].ticket.node, all[candidate].node)
                 < (all[other].ticket.site, all[other].ticket.node, all[other].node)
         }.map { all[$0] }
     }
@@ -130,27 +132,30 @@ package struct CertificateDirectory: Sendable {
     /// Restores certificates from their copies in the `NoteStore`, and vice versa. Peers may all
     /// lack a removed server's certificate, and without it new nodes reject that server's records.
     package func repairCopies() {
-        func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
-            Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })
+        func byHash(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
+            Dictionary(
+                list.map { (Blake2b.hash($0), $0) },
+                uniquingKeysWith: { certificate, _ in certificate })
         }
         guard let all = store.attempt("read the certificates", { try self.all() }),
-            let kept = store.attempt(
+            let notes = store.attempt(
                 "read the copies of certificates", { try store.notes.all(.certificate) })
         else {
             return
         }
-        let (held, copies) = (named(all.map(\.encoded)), named(kept.map(\.value)))
-        for (hash, bytes) in copies where held[hash] == nil {
-            guard let one = try? Certificate(decoding: bytes, root: store.identity.root) else {
+        let (originals, copies) = (byHash(all.map(\.encoded)), byHash(notes.map(\.value)))
+        for (hash, bytes) in copies where originals[hash] == nil {
+            guard let certificate = try? Certificate(decoding: bytes, root: store.identity.root)
+            else {
                 continue
             }
-            store.attempt("restore a certificate") { try store.records.keep(one) }
+            store.attempt("restore a certificate") { try store.records.save(certificate) }
             cache.version.add(1, ordering: .releasing)
         }
-        let missing = held.filter { copies[$0.key] == nil }
+        let missing = originals.filter { copies[$0.key] == nil }
         if !missing.isEmpty {
             store.attempt("store the copies of certificates") {
-                try store.notes.keep(.certificate, missing.map { ($0.key.array, $0.value) })
+                try store.notes.put(.certificate, missing.map { ($0.key.array, $0.value) })
             }
         }
     }

@@ -46,6 +46,6 @@ package struct CopyNote {
     }
 
     package func write(_ value: [UInt8]) throws {
-        try store.notes.keep(.copy, Self.name, value: value)
+        try store.notes.put(.copy, Self.name, value: value)
     }
 }

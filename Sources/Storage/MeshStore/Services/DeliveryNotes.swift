@@ -12,7 +12,7 @@ package struct DeliveryNotes: Sendable {
     init(notes: any NoteStore) { self.notes = notes }
 
     package func save(_ positions: [LogName: UInt64]) throws {
-        try notes.keep(
+        try notes.put(
             .delivered,
             positions.sorted { $0.key < $1.key }.map { log, position in
                 var value = WireWriter()
@@ -24,7 +24,7 @@ package struct DeliveryNotes: Sendable {
     /// Deletes the confirmations of logs that no longer exist, a limited number at a time.
     package func remove(_ logs: Set<LogName>) throws {
         for log in logs.sorted().prefix(Self.removalsMax) {
-            try notes.keep(.delivered, Self.noteName(of: log), value: nil)
+            try notes.put(.delivered, Self.noteName(of: log), value: nil)
         }
     }
 

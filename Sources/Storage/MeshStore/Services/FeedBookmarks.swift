@@ -20,13 +20,13 @@ package struct Bookmark: Sendable {
     }
 
     /// A bookmark that is valid only at this server, for when a corrupt record was not delivered.
-    var ofThisServer: Bookmark {
+    var localOnly: Bookmark {
         Bookmark(position: position, checkpoint: nil)
     }
 }
 
 /// Caches the bookmarks for the current feed position, as many consumers follow the same scopes.
-struct Bookmarks {
+struct BookmarkCache {
     private static let countMax = 256
 
     private var position = FeedPosition.beginning
@@ -36,7 +36,7 @@ struct Bookmarks {
         position == self.position ? byName[name] : nil
     }
 
-    mutating func note(_ bookmark: Bookmark, of name: String) {
+    mutating func insert(_ bookmark: Bookmark, of name: String) {
         if bookmark.position != position || byName.count >= Self.countMax { byName = [:] }
         position = bookmark.position
         byName[name] = bookmark
@@ -44,7 +44,7 @@ struct Bookmarks {
 }
 
 /// Where a consumer that stores only a cursor resumes, and which later changes it already has.
-package struct FollowerStart: Sendable {
+package struct ConsumerStart: Sendable {
     /// Servers with the same frontiers can show different values until anti-entropy has run. So
     /// values that changed within its longest interval are sent again after a failover.
     fileprivate static let overlap: Duration = .seconds(20)
@@ -92,7 +92,7 @@ package struct FeedBookmarks: Sendable {
     let store: StoreReader
 
     /// The count that `make` takes as `since`.
-    package var corruptReads: Int { store.damageMet }
+    package var corruptReads: Int { store.corruptionEvents }
 
     /// Creates the bookmark for a feed position; nil if the feed has later entries.
     ///
@@ -104,10 +104,11 @@ package struct FeedBookmarks: Sendable {
     ///   - corruptReadsBefore: `corruptReads` from before the changes were read. If it has grown, a
     ///     record may have been skipped, so the bookmark is valid only at this server.
     package func make(
-        at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
+        at position: FeedPosition, of name: String, since corruptReadsBefore: Int,
+        _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
         let bookmark = try bookmark(at: position, of: name, scopes)
-        return store.damageMet == damage ? bookmark : bookmark?.ofThisServer
+        return store.corruptionEvents == corruptReadsBefore ? bookmark : bookmark?.localOnly
     }
 
     private func bookmark(
@@ -121,7 +122,7 @@ package struct FeedBookmarks: Sendable {
             return Bookmark(
                 position: position, checkpoint: try checkpoint(of: scopes, snapshot)?.encoded)
         }
-        if let bookmark { store.caches.bookmarks.withLock { $0.note(bookmark, of: name) } }
+        if let bookmark { store.caches.bookmarks.withLock { $0.insert(bookmark, of: name) } }
         return bookmark
     }
 
@@ -130,7 +131,7 @@ package struct FeedBookmarks: Sendable {
         _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Take the position first, so that no concurrent change is missed.
-        let (position, damage) = (store.lastPosition, store.damageMet)
+        let (position, corruptReadsBefore) = (store.lastPosition, store.corruptionEvents)
         let (states, bookmark) = try store.read(allOf: scope) { snapshot in
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
@@ -140,7 +141,9 @@ package struct FeedBookmarks: Sendable {
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }
-        return (states, store.damageMet == damage ? bookmark : bookmark.ofThisServer)
+        return (
+            states, store.corruptionEvents == corruptReadsBefore ? bookmark : bookmark.localOnly
+        )
     }
 
     /// The progress of each log in some scopes; nil if there are too many for a checkpoint.
@@ -148,34 +151,35 @@ package struct FeedBookmarks: Sendable {
         of scopes: (Scope) -> Bool, _ snapshot: any RecordSnapshot
     ) throws -> Checkpoint? {
         var checkpoint = Checkpoint(by: store.identity.certificate.node)
-        let shown = try snapshot.scopes().filter(scopes)
-        guard shown.count <= Checkpoint.scopesMax else { return nil }
+        let followed = try snapshot.scopes().filter(scopes)
+        guard followed.count <= Checkpoint.scopesMax else { return nil }
         var ended: [LogName] = []
-        var named = 0
-        for scope in shown {
+        var listedCount = 0
+        for scope in followed {
             guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
             var nodes: Set<NodeID> = []
             for (log, head) in heads {
-                guard let told = head.told else { continue }
-                checkpoint.note(told, of: log)
+                guard let delivered = head.delivered else { continue }
+                checkpoint.set(delivered, of: log)
                 // Only a node's latest log can still grow.
                 let isLatest = nodes.insert(log.author.node).inserted
-                if isLatest, named < StoreLimits.logsNamed {
-                    named += 1
-                } else if told.through == head.frontier {
+                if isLatest, listedCount < StoreLimits.checkpointLogsListed {
+                    listedCount += 1
+                } else if delivered.through == head.frontier {
                     ended.append(log)
                 }
             }
         }
         if checkpoint.encoded != nil { return checkpoint }
-        return checkpoint.summing(ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
+        return checkpoint.compacting(
+            ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
 
     /// Checks a cursor of either feed. `isOwn` says whether this server issued it.
     func validity(
         of position: FeedPosition, in epoch: [UInt8], isOwn: Bool
     ) throws -> ScopeProgress.Cursor {
-        if store.purging.hasOutrun(position) { return .invalidated }
+        if store.purging.isBeforeHorizon(position) { return .invalidated }
         if try store.resume(position, of: epoch) != nil { return .valid }
         guard isOwn else { return .unusable }
         return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .unverified
@@ -184,12 +188,12 @@ package struct FeedBookmarks: Sendable {
     /// Finds where a consumer of some scopes resumes. Returns nil if it has to list them again.
     package func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
-    ) throws -> FollowerStart? {
+    ) throws -> ConsumerStart? {
         // A malformed checkpoint counts as none, because the position may suffice.
         let checkpoint: Checkpoint? = bookmark.checkpoint.flatMap { try? Checkpoint(decoding: $0) }
-        let isOwn: Bool = checkpoint?.isBy(store.identity.certificate.node) ?? false
+        let isOwn: Bool = checkpoint?.isIssuedBy(store.identity.certificate.node) ?? false
         let validity = try validity(of: bookmark.position, in: epoch, isOwn: isOwn)
-        if validity == .valid { return FollowerStart(at: bookmark.position) }
+        if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
             let start = try resume(checkpoint, from: isOwn ? bookmark.position : nil, scopes)
         {
@@ -204,26 +208,29 @@ package struct FeedBookmarks: Sendable {
     /// - Returns: Nil if this server lacks what the consumer has, or if listing is cheaper.
     private func resume(
         _ checkpoint: Checkpoint, from own: FeedPosition?, _ scopes: (Scope) -> Bool
-    ) throws -> FollowerStart? {
+    ) throws -> ConsumerStart? {
         let end: FeedPosition = store.lastPosition
         return try store.read { snapshot in
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
-            var ends: [LogName: Checkpoint.Told] = [:]
+            var ends: [LogName: Checkpoint.DeliveredPrefix] = [:]
             for scope in try snapshot.scopes().filter(scopes) {
                 guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
                 logs[scope] = heads
                 for (log, head) in heads {
-                    if let told = head.told, told.through == head.frontier { ends[log] = told }
+                    if let delivered = head.delivered, delivered.through == head.frontier {
+                        ends[log] = delivered
+                    }
                 }
             }
-            guard let checkpoint = checkpoint.naming(by: ends, in: scopes) else { return nil }
-            var position: FeedPosition = own ?? end.earlier(by: FollowerStart.overlap)
+            guard let checkpoint = checkpoint.expanded(using: ends, in: scopes) else { return nil }
+            var position: FeedPosition = own ?? end.earlier(by: ConsumerStart.overlap)
             for scope in Set(logs.keys).union(checkpoint.counts.keys.filter(scopes)) {
                 let heads = logs[scope] ?? []
                 guard var progress = ScopeProgress(checkpoint, in: scope, held: heads.map(\.log))
                 else { return nil }
                 var isVerified: Bool = true
-                let isSameHistory = try progress.compare(with: heads, sealed: [:]) { log, last in
+                let isSameHistory = try progress.compare(with: heads, summarised: [:]) {
+                    log, last in
                     if let id = try snapshot.commitID(of: log, holding: last) { return id }
                     // Retention removes a commit with its entries, and the feed reports them.
                     let hasExpired: Bool =
@@ -237,13 +244,13 @@ package struct FeedBookmarks: Sendable {
                 guard isSameHistory, isVerified, !progress.isAhead else { return nil }
                 for (log, _) in heads {
                     let limit: Int = StoreLimits.changesResumed
-                    let unread = try snapshot.firstTold(
+                    let unread = try snapshot.firstFeedPosition(
                         of: log, after: progress.frontier(of: log.author), limit: limit)
                     guard unread.count < limit || own != nil else { return nil }
                     position = min(position, unread.position?.previous ?? .end)
                 }
             }
-            var start = FollowerStart(at: position)
+            var start = ConsumerStart(at: position)
             if own == nil { start.failover = (checkpoint, end) }
             return start
         }
@@ -253,7 +260,7 @@ package struct FeedBookmarks: Sendable {
     private static func heads(
         of scope: Scope, _ snapshot: any RecordSnapshot
     ) throws -> [(log: LogName, head: LogHead)]? {
-        let heads = try snapshot.heads(in: scope, limit: StoreLimits.logsFollowed + 1)
-        return heads.count <= StoreLimits.logsFollowed ? heads : nil
+        let heads = try snapshot.heads(in: scope, limit: StoreLimits.checkpointLogs + 1)
+        return heads.count <= StoreLimits.checkpointLogs ? heads : nil
     }
 }

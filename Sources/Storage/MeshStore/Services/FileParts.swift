@@ -55,11 +55,11 @@ package struct FileParts: Sendable {
             let name = KeyName(scope: scope, key: copy.chunk(index))
             // A revocation revives the chunks that the revoked server had deleted itself.
             if let body = try value(of: name.key, snapshot) { return body }
-            var needs = Needs()
+            var reads = ReadSet()
             for dot in try snapshot.versions(of: name).map(\.held.dot) {
-                needs.undo[LogName(scope: scope, author: dot.author)] = dot.sequence...dot.sequence
+                reads.undo[LogName(scope: scope, author: dot.author)] = dot.sequence...dot.sequence
             }
-            return try snapshot.facts(needs).undo.values.joined()
+            return try snapshot.fetch(reads).undo.values.joined()
                 .first { $0.held.record.kind == .put }?.held.record.body
         }
     }
@@ -101,7 +101,7 @@ package struct FileParts: Sendable {
                 }
             }
             // A head that could not be read is not absent.
-            guard snapshot.damage.isEmpty else { throw StoreError.repairing(scope) }
+            guard snapshot.corruptItems.isEmpty else { throw StoreError.repairing(scope) }
             if markers.count == Self.markersPerRead { page.next = markers.last?.key }
             return page
         }
@@ -195,7 +195,7 @@ package struct FileParts: Sendable {
 extension RecordSnapshot {
     /// Whether the first key from `start` on belongs to a part of a file. It reads no value.
     func hasFileParts(in scope: Scope, from start: [UInt8] = FilePart.prefix) throws -> Bool {
-        guard !scope.isOfMesh, start.lexicographicallyPrecedes(FilePart.end) else { return false }
+        guard !scope.isBuiltIn, start.lexicographicallyPrecedes(FilePart.end) else { return false }
         return try keys(in: scope, from: start, including: true, limit: 1)
             .contains { $0.starts(with: FilePart.prefix) }
     }

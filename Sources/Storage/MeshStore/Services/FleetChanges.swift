@@ -103,7 +103,7 @@ package struct FleetChanges: Sendable {
     }
 
     private func merge(_ changes: some Sequence<FleetChange>) -> [FleetChange] {
-        defer { store.caches.endAccess() }
+        defer { store.caches.invalidateAccess() }
         return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 

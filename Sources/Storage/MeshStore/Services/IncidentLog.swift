@@ -15,7 +15,7 @@ package struct IncidentLog: Sendable {
         package private(set) var bySite: [String: Int] = [:]
 
         mutating func note(_ touched: TouchedKeys) {
-            guard touched.touchesMesh else { return }
+            guard touched.touchesSystemScopes else { return }
             if touched.areUnknown { ofAllSites += 1 }
             let named = touched.names.filter { $0.key.utf8.starts(with: Incident.keyPrefix.utf8) }
             for site in touched.wholeScopes.union(named.map(\.scope)).compactMap(IncidentLog.site) {
@@ -39,14 +39,14 @@ package struct IncidentLog: Sendable {
 
     /// Takes over what the last process may not have published.
     package func loadFindings() throws {
-        let mark: [UInt8] = try store.read { try $0.mark(Findings.mark) } ?? []
-        let saved: Findings = try Findings(mark: mark, now: store.milliseconds)
+        let bytes: [UInt8] = try store.read { try $0.metadata(Findings.metadataKey) } ?? []
+        let saved: Findings = try Findings(stored: bytes, now: store.milliseconds)
         changeFindings { $0.add(saved) }
     }
 
     package func sites() throws -> [String] { try store.scopes().compactMap(Self.site).sorted() }
 
-    package func holds(_ site: String) -> Bool {
+    package func isWritable(_ site: String) -> Bool {
         store.fleet.certificate.allows(.write, Self.scope(of: site))
     }
 

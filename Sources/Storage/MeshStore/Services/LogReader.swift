@@ -16,25 +16,25 @@ package struct LogReader: Sendable {
     }
 
     /// A log's frontier and last commit; nil if the log is absent, forked or corrupt.
-    package func end(of log: LogName) throws -> HeldRun? {
+    package func end(of log: LogName) throws -> StoredRange? {
         let head = try source.read { try $0.head(of: log) }
-        guard head.isWhole, head.frontier > 0 else { return nil }
-        return HeldRun(after: 0, through: head.frontier, commit: head.id)
+        guard head.isIntact, head.frontier > 0 else { return nil }
+        return StoredRange(after: 0, through: head.frontier, commit: head.id)
     }
 
     /// The commit that contains a sequence number; nil unless all its records are stored and
     /// `end(of:)` knows the log.
-    package func held(_ sequence: UInt64, of log: LogName) throws -> HeldRun? {
+    package func storedRange(_ sequence: UInt64, of log: LogName) throws -> StoredRange? {
         guard let end = try end(of: log), sequence <= end.through else { return nil }
-        var needs = Needs()
-        needs.commits[log] = [sequence...sequence]
-        let commits = try source.read { try $0.facts(needs) }.commits[log] ?? []
+        var reads = ReadSet()
+        reads.commits[log] = [sequence...sequence]
+        let commits = try source.read { try $0.fetch(reads) }.commits[log] ?? []
         guard let commit = commits.first(where: { $0.header.range.contains(sequence) }),
             commit.proof.presentCount == commit.header.count,
-            commit.rows.count == commit.header.count, commit.rows.values.allSatisfy(\.isWhole)
+            commit.rows.count == commit.header.count, commit.rows.values.allSatisfy(\.isIntact)
         else { return nil }
         let header = commit.header
-        return HeldRun(
+        return StoredRange(
             after: header.first - 1, through: header.last,
             commit: header.id(in: mesh))
     }
@@ -44,7 +44,7 @@ package struct LogReader: Sendable {
         by isAuthor: (NodeID) -> Bool
     ) throws -> [(log: LogName, frontier: UInt64)] {
         try source.read { snapshot in
-            try snapshot.scopes().filter { !$0.isOfMesh }.flatMap { scope in
+            try snapshot.scopes().filter { !$0.isBuiltIn }.flatMap { scope in
                 try snapshot.heads(in: scope, limit: .max).filter { isAuthor($0.log.author.node) }
                     .map { (log: $0.log, frontier: $0.head.frontier) }
             }
@@ -69,7 +69,7 @@ package struct LogReader: Sendable {
         try source.read { snapshot in
             let logs = try snapshot.logsWithEvidence(in: nil).filter { log in
                 let headers = try snapshot.evidence(of: log).map(\.header)
-                return LogHead.Shown(headers, in: mesh)?.forksAt != nil
+                return LogHead.Evidence(headers, in: mesh)?.forksAt != nil
             }
             return Set(logs.map(\.author)).sorted()
         }

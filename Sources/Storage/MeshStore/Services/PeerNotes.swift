@@ -15,25 +15,25 @@ package struct PeerNotes: Sendable {
 
     /// Stores the address at which a node was last reached.
     package func remember(_ node: NodeID, at address: Address) throws {
-        try notes.keep(.address, node.array, value: Array(address.description.utf8))
+        try notes.put(.address, node.array, value: Array(address.description.utf8))
     }
 
     /// The last known address of each node.
     package func addresses() throws -> [NodeID: Address] {
-        try named(.address).compactMapValues { Address(String(decoding: $0, as: UTF8.self)) }
+        try byNode(.address).compactMapValues { Address(String(decoding: $0, as: UTF8.self)) }
     }
 
     /// Stores a node's leave message; nil deletes it when the node is back.
     package func recordDeparture(of node: NodeID, message: [UInt8]?) throws {
-        try notes.keep(.departure, node.array, value: message)
+        try notes.put(.departure, node.array, value: message)
     }
 
     /// The leave messages of the nodes that have left.
-    package func departures() throws -> [NodeID: [UInt8]] { try named(.departure) }
+    package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
 
     /// Stores which node used a ticket, unless another node used it first.
     package func recordTicketUse(_ certificate: Certificate) throws {
-        try notes.keepFirst(.ticket, certificate.ticket.serial, value: certificate.node.array)
+        try notes.putIfAbsent(.ticket, certificate.ticket.serial, value: certificate.node.array)
     }
 
     /// The node that was the first to be seen with each ticket, by serial.
@@ -46,13 +46,13 @@ package struct PeerNotes: Sendable {
 
     /// Stores each node's latest status report with its age.
     package func save(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
-        try notes.keep(
+        try notes.put(
             .report,
             reports.map { node, report, age in
                 var writer = WireWriter()
-                let past = UInt64(max(0, age.nanoseconds / 1_000_000))
+                let ageMilliseconds = UInt64(max(0, age.nanoseconds / 1_000_000))
                 let now: UInt64 = wallMilliseconds()
-                writer.u64(now - min(now, past))
+                writer.u64(now - min(now, ageMilliseconds))
                 return (node.array, writer.bytes + report)
             })
     }
@@ -60,16 +60,17 @@ package struct PeerNotes: Sendable {
     /// The stored status reports with their current ages.
     package func reports() throws -> [NodeID: (bytes: [UInt8], age: Duration)] {
         let now = wallMilliseconds()
-        return try named(.report).compactMapValues { value in
+        return try byNode(.report).compactMapValues { value in
             var reader = WireReader(value)
-            guard let said = try? reader.u64(), let bytes = try? reader.take(reader.left) else {
+            guard let reportedAt = try? reader.u64(), let bytes = try? reader.take(reader.left)
+            else {
                 return nil
             }
-            return (bytes, .milliseconds(Int64(clamping: now - min(now, said))))
+            return (bytes, .milliseconds(Int64(clamping: now - min(now, reportedAt))))
         }
     }
 
-    private func named(_ kind: NoteKind) throws -> [NodeID: [UInt8]] {
+    private func byNode(_ kind: NoteKind) throws -> [NodeID: [UInt8]] {
         let pairs = try notes.all(kind).compactMap { note in
             NodeID(note.name).map { ($0, note.value) }
         }

@@ -9,7 +9,7 @@ internal import MeshTrust
 package struct CurrentPolicy: Sendable {
     package let policy: NamespacePolicy
     /// The default acknowledgement level.
-    package let acknowledged: AckLevel
+    package let ackLevel: AckLevel
 }
 
 /// A current or earlier policy of a namespace.
@@ -35,18 +35,18 @@ package struct PolicyCatalog: Sendable {
 
     /// The acknowledgement level of a namespace's writes that do not request one.
     package func defaultAckLevel(of namespace: String) throws -> AckLevel {
-        try cached(namespace)?.acknowledged ?? .local
+        try cached(namespace)?.ackLevel ?? .local
     }
 
     private func cached(_ namespace: String) throws -> CurrentPolicy? {
-        if let builtIn = BuiltIn.policy(of: namespace) {
-            return CurrentPolicy(policy: builtIn, acknowledged: .local)
+        if let builtIn = SystemNamespaces.policy(of: namespace) {
+            return CurrentPolicy(policy: builtIn, ackLevel: .local)
         }
         let entry = store.caches.policies.lookUp(namespace, in: NamespacePolicy.scope)
         if let known = entry.value { return known }
         guard let document = try all(of: namespace).first?.document else { return nil }
         let current = CurrentPolicy(
-            policy: document.policy, acknowledged: document.acknowledged)
+            policy: document.policy, ackLevel: document.ackLevel)
         store.caches.policies.fill(entry, with: current, for: namespace, in: NamespacePolicy.scope)
         return current
     }
@@ -54,7 +54,7 @@ package struct PolicyCatalog: Sendable {
     /// Every known policy of a namespace, the current one first. Both sides of a network partition
     /// may have defined one, and records written under either remain valid.
     package func all(of namespace: String) throws -> [KnownPolicy] {
-        guard let name = BuiltIn.policyKey(of: namespace) else { return [] }
+        guard let name = SystemNamespaces.policyKey(of: namespace) else { return [] }
         let versions: [StoredVersion] = try store.read { try $0.state(of: name) }?.versions ?? []
         // A namespace stays dropped even if the record that dropped it is lost.
         let drop: [[UInt8]] = store.purging.drops[namespace].map { [$0.encoded] } ?? []

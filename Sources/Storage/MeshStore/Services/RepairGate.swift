@@ -22,12 +22,12 @@ package struct RepairGate: Sendable {
         store.recovery.withLock { $0 = journal }
     }
 
-    private var recentDamageAge: Duration? {
-        store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
+    private var recentCorruptionAge: Duration? {
+        store.statistics.timeSinceCorruption.flatMap { $0 < Self.repairWindow ? $0 : nil }
     }
 
     /// True only if no scope is being repaired. Does no I/O.
-    package var isIdle: Bool { journal?.awaitsRefill != true && recentDamageAge == nil }
+    package var isIdle: Bool { journal?.awaitsRefill != true && recentCorruptionAge == nil }
 
     /// Whether a scope may lack records that a peer has yet to send again.
     ///
@@ -37,15 +37,15 @@ package struct RepairGate: Sendable {
     {
         guard let journal else { return false }
         if journal.awaitsRefill(of: scope) { return true }
-        guard let age = recentDamageAge else { return false }
+        guard let age = recentCorruptionAge else { return false }
         // Corruption that a read has just found is not yet counted in the database.
         if age < .seconds(1) { return true }
-        return try snapshot?.holeCount(in: scope) ?? store.damageCount(in: scope) > 0
+        return try snapshot?.holeCount(in: scope) ?? store.lostRecordCount(in: scope) > 0
     }
 
     /// Throws `StoreError.repairing` while a scope is repaired.
     package func requireComplete(_ scope: Scope) throws {
-        if try !scope.isOfMesh && isRepairing(scope) { throw StoreError.repairing(scope) }
+        if try !scope.isBuiltIn && isRepairing(scope) { throw StoreError.repairing(scope) }
     }
 
     /// Throws `StoreError.repairing` while any of the namespaces is repaired.
@@ -55,7 +55,7 @@ package struct RepairGate: Sendable {
 
     /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
     package func requireComplete(namespace: String, site: String?) throws {
-        guard let journal, journal.awaitsRefill || recentDamageAge != nil else { return }
+        guard let journal, journal.awaitsRefill || recentCorruptionAge != nil else { return }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
         if let policy = try store.policies.current(of: namespace) {
             scopes.append(policy.scope(of: namespace, site: site ?? store.appSite))
@@ -70,7 +70,7 @@ package struct RepairGate: Sendable {
     ) {
         guard let journal, journal.awaitsRefill else { return queue.submit(.write(request, done)) }
         let parts = ([request.first] + request.others).filter { part in
-            part.writes.contains { $0.condition != .none } && !part.scope.isOfMesh
+            part.writes.contains { $0.condition != .none } && !part.scope.isBuiltIn
                 && journal.awaitsRefill(of: part.scope)
         }
         guard let scope = parts.first?.scope else { return queue.submit(.write(request, done)) }

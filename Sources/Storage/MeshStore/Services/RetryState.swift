@@ -12,7 +12,8 @@ package struct RetryState {
     /// Loads the ranges of neighbours' logs that have not been checked for duplicate increments. If
     /// they are corrupt, that is counted as an unverified retry.
     func loadHistoryGaps() throws {
-        guard let bytes = try store.records.read({ try $0.mark(HistoryGaps.mark) }) else { return }
+        guard let bytes = try store.records.read({ try $0.metadata(HistoryGaps.metadataKey) })
+        else { return }
         do {
             let gaps = try HistoryGaps(decoding: bytes)
             store.process.setHistoryGaps(gaps)

@@ -31,29 +31,31 @@ package struct Revocations: Sendable {
             .put, revocation.key, contentType: Revocation.contentType, body: revocation.encoded)
         writer.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
             switch result {
-            case .success: self.writeLists(of: revocation) { done(.success(true)) }
-            case .failure(.exists): self.writeLists(of: revocation) { done(.success(false)) }
+            case .success: self.writeInventories(of: revocation) { done(.success(true)) }
+            case .failure(.exists): self.writeInventories(of: revocation) { done(.success(false)) }
             case .failure(let error): done(.failure(error))
             }
         }
     }
 
-    private func writeLists(of revocation: Revocation, then done: @escaping @Sendable () -> Void) {
-        let names = Set(revocation.cuts.flatMap(\.lists))
-        let made = writer.revocationPlans.lists.withLock { planned in
+    private func writeInventories(
+        of revocation: Revocation, then done: @escaping @Sendable () -> Void
+    ) {
+        let names = Set(revocation.cutoffs.flatMap(\.lists))
+        let inventories = writer.revocationPlans.lists.withLock { planned in
             let all = planned[revocation.node] ?? [:]
             // Another revocation may name the others.
-            let left = all.filter { !names.contains($0.key) }
-            planned[revocation.node] = left.isEmpty ? nil : left
+            let remaining = all.filter { !names.contains($0.key) }
+            planned[revocation.node] = remaining.isEmpty ? nil : remaining
             return all.filter { names.contains($0.key) }
         }
-        let lists = revocation.cuts.flatMap { cut in
-            cut.lists.compactMap { name in
-                made[name].map { list in
+        let lists = revocation.cutoffs.flatMap { cutoff in
+            cutoff.lists.compactMap { name in
+                inventories[name].map { list in
                     let write = Write(
                         .put, Inventory.key(of: name), contentType: Inventory.contentType,
                         body: list)
-                    return WriteRequest(scope: Inventory.scope(of: cut.scope), writes: [write])
+                    return WriteRequest(scope: Inventory.scope(of: cutoff.scope), writes: [write])
                 }
             }
         }
@@ -86,8 +88,8 @@ package struct Revocations: Sendable {
     /// carry their own signatures, and applies the valid revocations. This node's records stay: if
     /// it is retired itself it accepts no writes, and an operator may still allowlist it.
     package func applyRootDocument() throws {
-        guard store.identity.root.version > 1, store.identity.root.isWhole else { return }
-        let nodes = try store.read { try $0.retired() }
+        guard store.identity.root.version > 1, store.identity.root.hasAllowlist else { return }
+        let nodes = try store.read { try $0.retiredNodes() }
         let retired = Set(nodes).subtracting([store.identity.certificate.node])
         let revocations = try replicatedRevocations()
         let documents = try store.scopes().filter {
@@ -98,7 +100,7 @@ package struct Revocations: Sendable {
             }
         }
         apply(revocations, retiring: retired)
-        writer.settle()
+        writer.waitUntilIdle()
         try republishMissing()
         for (scope, record) in documents {
             let write = Write(
@@ -117,7 +119,7 @@ package struct Revocations: Sendable {
     /// A failure is only reported, because a server must start on a full or read-only disk.
     private func apply(_ revocations: [Revocation], retiring retired: Set<NodeID>) {
         writer.submit(
-            .judgeAnew(retired: retired, revocations: revocations) {
+            .revalidate(retired: retired, revocations: revocations) {
                 store.report($0, of: "apply revocations and retired keys")
             })
     }
@@ -126,7 +128,7 @@ package struct Revocations: Sendable {
     private func replicatedRevocations() throws -> [Revocation] {
         try documents(in: Revocation.scope).compactMap { record in
             try? Revocation(decoding: record.record.body, root: store.identity.root)
-        }.filter(\.stands)
+        }.filter(\.isTrusted)
     }
 
     private func documents(in scope: Scope) throws -> [StoredVersion] {
@@ -136,35 +138,35 @@ package struct Revocations: Sendable {
     /// Where a revocation would cut off each log of a node, with the log's frontier.
     package func planCutoffs(
         of node: NodeID, before since: UInt64?
-    ) throws -> [(cut: Revocation.Cut, frontier: UInt64)] {
-        var made: [[UInt8]: [UInt8]] = [:]
+    ) throws -> [(cut: Revocation.Cutoff, frontier: UInt64)] {
+        var inventories: [[UInt8]: [UInt8]] = [:]
         let logs = try store.read { snapshot in
-            var needs = Needs()
-            needs.logsOf = [node]
-            let logs = try snapshot.facts(needs).logsOf[node] ?? [:]
-            needs.families = Set(logs.keys.map { FamilyName(scope: $0.scope, node: node) })
-            let families = try snapshot.facts(needs).families
+            var reads = ReadSet()
+            reads.logsOf = [node]
+            let logs = try snapshot.fetch(reads).logsOf[node] ?? [:]
+            reads.families = Set(logs.keys.map { LogFamilyID(scope: $0.scope, node: node) })
+            let families = try snapshot.fetch(reads).families
             return try logs.compactMap {
-                log, frontier -> (cut: Revocation.Cut, frontier: UInt64)? in
-                guard let family = families[FamilyName(scope: log.scope, node: node)],
-                    var plan = CutPlan(of: log, frontier: frontier, family: family, since: since)
+                log, frontier -> (cut: Revocation.Cutoff, frontier: UInt64)? in
+                guard let family = families[LogFamilyID(scope: log.scope, node: node)],
+                    var plan = CutoffPlan(of: log, frontier: frontier, family: family, since: since)
                 else { return nil }
-                let held = try snapshot.headers(of: log)
-                for header in held.commits where !plan.isDecided {
+                let headers = try snapshot.headers(of: log)
+                for header in headers.commits where !plan.isDecided {
                     let rows = try snapshot.rows(of: log, in: header.range)
                     plan.add(header, records: rows.compactMap { try? Record(decoding: $0.bytes) })
                 }
                 guard
-                    let (cut, lists) = plan.cut(
-                        of: held, damage: snapshot.damage, in: snapshot.mesh)
+                    let (cutoff, lists) = plan.cutoff(
+                        of: headers, corruption: snapshot.corruptItems, in: snapshot.mesh)
                 else { return nil }
-                for list in lists { made[Inventory.name(of: list)] = list }
-                return (cut, frontier)
+                for list in lists { inventories[Inventory.name(of: list)] = list }
+                return (cutoff, frontier)
             }.sorted { $0.cut < $1.cut }
         }
         writer.revocationPlans.lists.withLock {
-            if $0.count >= StoreLimits.plansKept { $0.removeAll() }
-            $0[node] = made
+            if $0.count >= StoreLimits.revocationPlans { $0.removeAll() }
+            $0[node] = inventories
         }
         return logs
     }

@@ -54,7 +54,7 @@ package struct RightsRegistry: Sendable {
                 examined += page.count
                 for counter in page {
                     let holders = CounterRights(counter.cells, succession: succession).holders
-                    for group in Set(holders.compactMap { groups[$0.name] }) {
+                    for group in Set(holders.compactMap { groups[$0.shortID] }) {
                         counts[group, default: 0] += 1
                     }
                 }
@@ -71,7 +71,7 @@ package struct RightsRegistry: Sendable {
     {
         guard let agreement, session.comparesCounters else { return nil }
         func equal(among scopes: Set<Scope>) throws -> Set<Scope> {
-            try store.consult { index in
+            try store.readDigests { index in
                 try scopes.filter { try agreement.isEqual($0, in: index) == true }
             }
         }
@@ -111,7 +111,7 @@ package struct RightsRegistry: Sendable {
 
     package func saveInherited() throws {
         guard let nodes = directory.inherited, store.suspension == nil else { return }
-        try store.notes.keep(
+        try store.notes.put(
             .copy, Self.inheritedNote, value: [1] + nodes.sorted().flatMap(\.array))
     }
 
@@ -177,7 +177,7 @@ package struct RightsRegistry: Sendable {
 
     /// Reloads the releases if a transaction may have changed them, before the next one begins.
     func refresh(after touched: TouchedKeys) {
-        guard touched.touchesMesh else { return }
+        guard touched.touchesSystemScopes else { return }
         let scope: Scope = scope
         let isTouched: Bool =
             touched.areUnknown || touched.wholeScopes.contains(scope)

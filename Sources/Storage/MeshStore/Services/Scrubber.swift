@@ -13,7 +13,7 @@ package struct ScrubStep: Sendable {
     /// The bytes that were read, for rate limiting.
     package let byteCount: Int
     /// The number of corrupt items.
-    package let found: Int
+    package let corruptCount: Int
 }
 
 /// Verifies every stored commit in small steps, and quarantines what is corrupt.
@@ -34,7 +34,7 @@ package struct Scrubber: Sendable {
         var writer = WireWriter()
         for number in cursor.numbers { writer.u64(number) }
         store.attempt("save the scrub cursor") {
-            try store.notes.keep(.scrub, [], value: writer.bytes)
+            try store.notes.put(.scrub, [], value: writer.bytes)
         }
     }
 
@@ -44,37 +44,38 @@ package struct Scrubber: Sendable {
     package func step(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
         if cursor == .beginning { store.certificates.repairCopies() }
         let mesh = store.identity.root.meshID
-        var (damage, isMended) =
+        var (corruptItems, isRepaired) =
             try store.pages?.inspect(after: cursor, limit: limit) ?? ([], false)
         let step = try store.records.read { snapshot in
             var bytes = 0
             let (commits, next) = try snapshot.commits(afterScrub: cursor, limit: limit)
-            for held in commits {
+            for commit in commits {
                 bytes += 256
-                guard held.header.isSigned(held.signature, in: mesh) else {
-                    damage.insert(.commit(held.header.log, held.header.range))
+                guard commit.header.isSigned(commit.signature, in: mesh) else {
+                    corruptItems.insert(.commit(commit.header.log, commit.header.range))
                     continue
                 }
-                let rows = try snapshot.rows(of: held.header.log, in: held.header.range)
+                let rows = try snapshot.rows(of: commit.header.log, in: commit.header.range)
                 bytes += rows.reduce(0) { $0 + $1.bytes.count }
-                damage.formUnion(Self.faults(of: held, rows))
+                corruptItems.formUnion(Self.faults(of: commit, rows))
             }
-            damage.formUnion(snapshot.damage)
+            corruptItems.formUnion(snapshot.corruptItems)
             return ScrubStep(
                 next: next ?? .beginning, byteCount: bytes,
-                found: damage.count + (isMended ? 1 : 0))
+                corruptCount: corruptItems.count + (isRepaired ? 1 : 0))
         }
-        store.quarantine(damage)
+        store.quarantine(corruptItems)
         return step
     }
 
-    private static func faults(of held: HeldCommit, _ rows: [StoredRow]) -> Set<Damage> {
-        let log = held.header.log
-        let ids = Dictionary(rows.map { ($0.sequence, $0.id) }, uniquingKeysWith: { one, _ in one })
-        var faults: Set<Damage> = []
+    private static func faults(of commit: HeldCommit, _ rows: [StoredRow]) -> Set<CorruptItem> {
+        let log = commit.header.log
+        let ids = Dictionary(
+            rows.map { ($0.sequence, $0.id) }, uniquingKeysWith: { first, _ in first })
+        var faults: Set<CorruptItem> = []
         var present: [Digest] = []
-        for offset in held.proof.presentOffsets {
-            let sequence = held.header.sequence(at: offset)
+        for offset in commit.proof.presentOffsets {
+            let sequence = commit.header.sequence(at: offset)
             if let id = ids[sequence] {
                 present.append(id)
             } else {
@@ -82,8 +83,8 @@ package struct Scrubber: Sendable {
             }
         }
         // Every row matches its hash, so a wrong root means that the Merkle proof is corrupt.
-        if faults.isEmpty, held.proof.root(present: present) != held.header.root {
-            faults.insert(.commit(log, held.header.range))
+        if faults.isEmpty, commit.proof.root(present: present) != commit.header.root {
+            faults.insert(.commit(log, commit.header.range))
         }
         return faults
     }

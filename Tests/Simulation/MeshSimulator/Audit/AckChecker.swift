@@ -21,7 +21,7 @@ final class AckChecker {
 
     private struct Claim: Hashable {
         let log: LogName
-        let run: HeldRun
+        let run: StoredRange
     }
 
     private let log: RunLog
@@ -39,33 +39,33 @@ final class AckChecker {
     }
 
     /// Records a replica acknowledgement that a server sends, unless it only relays it.
-    func record(encodedHolding bytes: [UInt8], from node: SimulatedNode) {
-        let holding: Holding
-        do { holding = try Holding(decoding: bytes) } catch {
+    func record(encodedAck bytes: [UInt8], from node: SimulatedNode) {
+        let ack: ReplicaAck
+        do { ack = try ReplicaAck(decoding: bytes) } catch {
             return log.fail("\(node.name) sends a malformed acknowledgement: \(error)")
         }
-        guard holding.holder == node.id else { return }
-        claimants[Claim(log: holding.log, run: holding.run), default: []].insert(holding.holder)
-        let ids: [Oracle.WriteID] = writes(coveredBy: holding)
-        log.say(
-            "\(node.name) says that it holds \(holding.log.author) "
-                + "through \(holding.run.through): \(ids)")
+        guard ack.holder == node.id else { return }
+        claimants[Claim(log: ack.log, run: ack.range), default: []].insert(ack.holder)
+        let ids: [Oracle.WriteID] = writes(coveredBy: ack)
+        log.debug(
+            "\(node.name) says that it holds \(ack.log.author) "
+                + "through \(ack.range.through): \(ids)")
         // A corrupt disk may already have lost what its server claims.
         guard !ids.isEmpty, !node.isCorrupt else { return }
         log.mark(.held)
-        history.oracle.place(Set(ids), on: node.index)
+        history.oracle.recordReplicas(Set(ids), on: node.index)
     }
 
     /// Fails the run if a server reports replicas that have made no claim, or too few for `level`.
     func check(
-        _ reached: Acknowledgements.Reached, of name: LogName, through: UInt64, level: AckLevel,
+        _ reached: AckTracker.Status, of name: LogName, through: UInt64, level: AckLevel,
         at node: SimulatedNode
     ) {
         guard reached.isMet else { return log.mark(.acknowledgedLess) }
         let reported = Set<NodeID>(reached.holders)
-        let unfounded = reported.subtracting(holders(of: name, through: through) + [node.id])
-        guard unfounded.isEmpty else {
-            return log.fail("\(node.name): \(unfounded) have not said that they hold it")
+        let unconfirmed = reported.subtracting(holders(of: name, through: through) + [node.id])
+        guard unconfirmed.isEmpty else {
+            return log.fail("\(node.name): \(unconfirmed) have not said that they hold it")
         }
         func replicas(at site: String) -> Int {
             reported.count { id in fleet.nodes.contains { $0.id == id && $0.site == site } }
@@ -82,19 +82,19 @@ final class AckChecker {
     }
 
     /// A claim about another branch of a forked log covers nothing.
-    private func writes(coveredBy holding: Holding) -> [Oracle.WriteID] {
-        let (run, branch) = (holding.run, currentBranch(of: holding.log))
+    private func writes(coveredBy ack: ReplicaAck) -> [Oracle.WriteID] {
+        let (run, branch) = (ack.range, currentBranch(of: ack.log))
         guard branch.first(where: { $0.through == run.through })?.commit == run.commit else {
             return []
         }
-        return branch.filter { run.holds($0.through) }.flatMap(\.ids)
+        return branch.filter { run.contains($0.through) }.flatMap(\.ids)
     }
 
     /// The servers that have claimed a sequence number, except on another branch of the log.
     private func holders(of name: LogName, through: UInt64) -> [NodeID] {
         let branch: [Batch] = currentBranch(of: name)
         return claimants.filter { claim, _ in
-            guard claim.log == name, claim.run.holds(through) else { return false }
+            guard claim.log == name, claim.run.contains(through) else { return false }
             let batch: Batch? = branch.first { $0.through == claim.run.through }
             return batch.map { $0.commit == claim.run.commit } ?? true
         }.flatMap(\.value)

@@ -39,16 +39,16 @@ struct Convergence {
             }
             // A server rewrites records that have lost their signature only after it is in sync
             // with every peer, so allow time for that.
-            let isDamaged: Bool = fleet.members.contains { node in
-                node.readStore(reportingTo: log) { try $0.reader.damageCount() } ?? 0 > 0
+            let hasCorruption: Bool = fleet.members.contains { node in
+                node.readStore(reportingTo: log) { try $0.reader.lostRecordCount() } ?? 0 > 0
             }
-            if firstAgreement == nil, isDamaged {
+            if firstAgreement == nil, hasCorruption {
                 firstAgreement = scheduler.now
                 run(for: .seconds(30))
                 continue
             }
             let duration: Duration = (firstAgreement ?? scheduler.now).since(start)
-            log.say("healed after \(duration)")
+            log.debug("healed after \(duration)")
             // Messages that are still in flight may yet break something.
             run(for: .seconds(2))
             return duration

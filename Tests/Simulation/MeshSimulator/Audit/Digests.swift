@@ -26,7 +26,7 @@ enum Digests {
             guard let store = node.store else { return "\(node.name) is down" }
             let own: [(Scope, Digest)]
             do {
-                own = try store.reader.consult { index in
+                own = try store.reader.readDigests { index in
                     try index.scopes().map { ($0, try index.trie(of: $0).root) }
                 }
             } catch { throw Unreadable(node: node.index, cause: error) }
@@ -50,14 +50,14 @@ enum Digests {
     /// Lists the logs that differ between two servers, and what blocks them.
     private static func describeLogs(of scope: Scope, at pair: [SimulatedNode]) throws -> String {
         let states: [[Author: LogState]] = try pair.map { node in
-            let all = try node.store?.reader.consult { try $0.trie(of: scope).states } ?? []
+            let all = try node.store?.reader.readDigests { try $0.trie(of: scope).states } ?? []
             return Dictionary(all.map { ($0.author, $0) }, uniquingKeysWith: { first, _ in first })
         }
         let authors: [Author] = Set(states.flatMap(\.keys)).sorted()
         return authors.filter { states[0][$0] != states[1][$0] }.map { author in
             let log = LogName(scope: scope, author: author)
             let blocked: [String] = pair.compactMap { node in
-                node.engine?.waits.all[log].map { "\(node.name) holds it: \($0.cause)" }
+                node.engine?.pausedLogs.all[log].map { "\(node.name) holds it: \($0.cause)" }
             }
             let keys: [[String]] = pair.map { describeKeys(of: scope, at: $0) }
             let differing: [String] = Set(keys[0]).symmetricDifference(keys[1]).sorted()

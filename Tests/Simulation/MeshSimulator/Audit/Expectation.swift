@@ -57,7 +57,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         switch fact {
         case .property(.unsent): holds = Self.unsentCount(engine, at: now) ?? 0 > 0
         case .property(.delivered): holds = Self.unsentCount(engine, at: now) == 0
-        case .property(.intact): holds = try store.reader.damageCount() == 0
+        case .property(.intact): holds = try store.reader.lostRecordCount() == 0
         case .property(.currentSecret): holds = store.reader.identity.secrets.newest == secret
         case .stock(let value):
             holds = try CounterClients.value(of: StockAudit.key, at: node) == value
@@ -96,7 +96,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
             guard let key = node.storageKey, node.escrowAddresses.contains(other.address) else {
                 return false
             }
-            return try other.store?.reader.deposits.key(key.name, of: node.id) == key.key
+            return try other.store?.reader.escrowedKeys.key(key.keyID, of: node.id) == key.key
         case .receipt:
             let applied = FleetReceipt(store.reader.fleet.state, site: other.site)
             return try store.reader.fleet.receipt(of: other.identity.certificate) == applied

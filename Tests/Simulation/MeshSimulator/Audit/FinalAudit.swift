@@ -7,7 +7,7 @@ internal import MeshStore
 struct FinalAudit {
     let fleet: Fleet
     let history: History
-    let apps: Apps
+    let model: ClientModel
     let workload: Workload
     let consumers: FeedConsumers
 
@@ -27,13 +27,13 @@ struct FinalAudit {
     private func checkRecords(at nodes: [SimulatedNode]) throws -> String? {
         var views: [(node: SimulatedNode, cells: [Oracle.Cell: [Oracle.WriteID]])] = []
         for node in nodes {
-            if let store = node.store { views.append((node, try apps.everything(store))) }
+            if let store = node.store { views.append((node, try model.readAll(store))) }
         }
         for (node, cells) in views {
-            if let violation = history.oracle.judge(cells, reads: node.reads) {
+            if let violation = history.oracle.check(cells, reads: node.reads) {
                 return "\(node.name): \(violation)"
             }
-            if let violation = history.oracle.judge(follower: node.name, cells) { return violation }
+            if let violation = history.oracle.check(consumer: node.name, cells) { return violation }
         }
         for (index, (node, cells)) in views.enumerated() {
             for (other, otherCells) in views[(index + 1)...] {

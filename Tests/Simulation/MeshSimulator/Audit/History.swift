@@ -9,7 +9,7 @@ internal import MeshStore
 final class History {
     /// An acknowledged request with an idempotency key, which a client may send again.
     struct Retriable {
-        let prepared: Apps.Prepared
+        let prepared: ClientModel.Prepared
         let receipts: [Receipt]
     }
 
@@ -21,7 +21,7 @@ final class History {
     /// delayed attempt of a refused request from being applied.
     var unfencedSites: Set<String> = []
     /// The high-traffic counter of each site, which tests retries.
-    var rush = CounterLedger()
+    var busyCounter = CounterLedger()
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
     private var disksWithLoss: Set<Oracle.DiskID> = []
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
@@ -42,7 +42,7 @@ final class History {
 
     /// Records that a server has shown these values. A corrupt one need not be able to keep them.
     func observe(_ cell: Oracle.Cell, shows values: [Oracle.WriteID], at node: SimulatedNode) {
-        oracle.observe(cell, shows: values, on: node.index, isSound: !node.isCorrupt)
+        oracle.observe(cell, shows: values, on: node.index, isIntact: !node.isCorrupt)
     }
 
     /// Records that a disk may have lost every write except `kept`.
@@ -52,19 +52,19 @@ final class History {
     ) {
         disksWithLoss.insert(node.index)
         retriable[node.index] = nil
-        oracle.lose(node.index, but: kept, because: reason)
+        oracle.recordLoss(node.index, keeping: kept, because: reason)
         stock.record(fault, at: node)
         unfencedSites.insert(node.site)
     }
 
     func recordEmptyDisk(at node: SimulatedNode) {
-        recordLoss(at: node, fault: .evident)
-        stock.writeOff(node)
+        recordLoss(at: node, fault: .detectable)
+        stock.discardDisk(node)
     }
 
     /// Call this once the fleet knows of the revocation.
     func recordRevocation(of node: SimulatedNode) {
-        stock.writeOff(node)
+        stock.discardDisk(node)
         unfencedSites.insert(node.site)
     }
 

@@ -13,18 +13,18 @@ internal import MeshTrust
 final class ServerMonitor {
     /// What was last seen of one machine.
     private struct Observed {
-        var generation: Life?
+        var generation: WriterGeneration?
         var gateway: NodeID?
         var unreachable: Set<NodeID> = []
         var counters = RuleCounts()
         var liveness = LivenessChecker()
     }
 
-    private let counterMarks: [(counter: KeyPath<RuleCounts, Int>, mark: Mark)] = [
+    private let counterMarks: [(counter: KeyPath<RuleCounts, Int>, mark: CoverageMark)] = [
         (\.recordsRevoked, .recordsRevoked), (\.recordsRestored, .recordsRestored),
-        (\.forks, .forked), (\.rewritten, .rewritten), (\.damaged, .rotFound),
-        (\.waiting, .logWaited), (\.signedAgain, .signedAgain),
-        (\.transferred, .rightsGiven), (\.sealed, .sealed), (\.logsForgotten, .logForgotten),
+        (\.forks, .forked), (\.rewritten, .rewritten), (\.corrupt, .rotFound),
+        (\.waiting, .logWaited), (\.resigned, .signedAgain),
+        (\.transferred, .rightsGiven), (\.summarised, .sealed), (\.logsRemoved, .logForgotten),
         (\.retriesReconciled, .retryReconciled),
     ]
     private let log: RunLog
@@ -38,11 +38,11 @@ final class ServerMonitor {
         set { observed[node.index] = newValue }
     }
 
-    func recordStart(of node: SimulatedNode, generation: Life) {
+    func recordStart(of node: SimulatedNode, generation: WriterGeneration) {
         if let last = self[node].generation { log.mark(last == generation ? .lifeKept : .lifeNew) }
         self[node].generation = generation
         self[node].counters = RuleCounts()
-        log.say("\(node.name) is up, life \(generation)")
+        log.debug("\(node.name) is up, life \(generation)")
     }
 
     func checkAfterTick(_ node: SimulatedNode, at now: Instant) {
@@ -63,7 +63,9 @@ final class ServerMonitor {
             if let last = seen.gateway, last != gateway { log.mark(.gatewayMoved) }
             seen.gateway = gateway
         }
-        if let fault = seen.liveness.tick(node, among: fleet.nodes, at: now) { log.fail(fault) }
+        if let violation = seen.liveness.tick(node, among: fleet.nodes, at: now) {
+            log.fail(violation)
+        }
     }
 
     /// Records a coverage mark for each store counter that has risen since the last call.
@@ -77,13 +79,14 @@ final class ServerMonitor {
 
     func record(_ event: StorageEvent, at node: SimulatedNode) {
         switch event {
-        case .rebuildStarted(let corruption): log.say("\(node.name) rebuilds: \(corruption.cause)")
+        case .rebuildStarted(let corruption):
+            log.debug("\(node.name) rebuilds: \(corruption.cause)")
         case .rebuildFinished(_, let repairs):
             log.mark(.rebuilt)
-            if repairs.damaged > 0 { log.mark(.rotFound) }
-            if repairs.signedAgain > 0 { log.mark(.signedAgain) }
+            if repairs.corrupt > 0 { log.mark(.rotFound) }
+            if repairs.resigned > 0 { log.mark(.signedAgain) }
         case .notesCorrupt(let cause, let keptRows):
-            log.say("\(node.name) finds corrupt notes: \(cause)")
+            log.debug("\(node.name) finds corrupt notes: \(cause)")
             guard case .failure(let failure) = keptRows else { return }
             if !node.mayFailOperation(with: failure) { log.fail("\(node.name): \(failure)") }
             node.usesCorruptNotes = true
@@ -93,7 +96,7 @@ final class ServerMonitor {
     func record(_ loss: SimulatedDisk.Loss, at node: SimulatedNode, wasLying: Bool) {
         if loss.lost > 0 { log.mark(wasLying ? .diskLied : .writesLost) }
         if loss.torn > 0 { log.mark(.writesTorn) }
-        log.say("\(node.name) lost its power: \(loss)")
+        log.debug("\(node.name) lost its power: \(loss)")
     }
 
     func record(localCommits inputs: [Input]) {
@@ -105,10 +108,10 @@ final class ServerMonitor {
         }
     }
 
-    func record(storeAnswer input: Input, at node: SimulatedNode) {
+    func record(storeResult input: Input, at node: SimulatedNode) {
         switch input {
         case .ingested(_, let ticket, let outcome):
-            log.say(Self.describe(ticket.message, outcome, at: node))
+            log.debug(Self.describe(ticket.message, outcome, at: node))
         case .compared(_, _, .outcome(let outcome)) where !outcome.streams.isEmpty:
             log.mark(.compared)
         default: break
@@ -131,6 +134,6 @@ final class ServerMonitor {
             + "stored \(outcome.stored), advanced \(outcome.hasAdvanced), "
             + "refused \(outcome.refusal?.rawValue ?? "-")"
             + (outcome.isFork ? ", shows a fork" : "")
-            + (outcome.waits.map { ", waits for \($0)" } ?? "")
+            + (outcome.waitsFor.map { ", waits for \($0)" } ?? "")
     }
 }

@@ -33,7 +33,7 @@ final class StockAudit {
     func record(_ fault: StockLedger.Fault, at node: SimulatedNode) { faults[node.index] = fault }
 
     /// Records that no other server will get anything from this disk.
-    func writeOff(_ node: SimulatedNode) {
+    func discardDisk(_ node: SimulatedNode) {
         for site in ledgers.keys.sorted() { report([], of: site, at: node) }
     }
 
@@ -51,17 +51,18 @@ final class StockAudit {
             if let ids { report(ids, of: site, at: node) }
         }
         // A read that finds corruption starts a transaction.
-        store.writer.settle()
+        store.writer.waitUntilIdle()
     }
 
     private func increments(in scope: Scope, of store: Store) throws -> Set<StockLedger.ID> {
         var ids: Set<StockLedger.ID> = []
         for (node, cell) in try store.reader.get(RecordKey(Self.key), in: scope)?.cells ?? [] {
             for entry in cell.entries {
-                let name = LogName(scope: scope, author: Author(node: node, life: entry.life))
+                let name = LogName(
+                    scope: scope, author: Author(node: node, generation: entry.generation))
                 let unlisted: UInt64 = entry.count - UInt64(entry.recent.count)
                 for (number, increment) in zip(unlisted..., entry.recent) {
-                    numbered[name, default: [:]][number] = increment.name
+                    numbered[name, default: [:]][number] = increment.id
                 }
                 ids.formUnion((numbered[name] ?? [:]).filter { $0.key < entry.count }.values)
             }

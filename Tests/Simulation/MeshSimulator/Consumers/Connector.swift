@@ -59,7 +59,7 @@ struct Connector {
         }
         let certificate = node.identity.certificate
         let filter = FeedSubscription.Filter(scopes: {
-            !$0.isOfMesh && certificate.allows(.read, $0)
+            !$0.isBuiltIn && certificate.allows(.read, $0)
         })
         connection = Connection(
             node: node.index, process: node.process,
@@ -67,13 +67,13 @@ struct Connector {
     }
 
     /// Applies one page. Returns whether another one follows on this connection.
-    mutating func readPage(at now: Duration, apps: Apps) throws -> Bool {
+    mutating func readPage(at now: Duration, model: ClientModel) throws -> Bool {
         guard var open = connection.take() else { return false }
         let page: PagedFeed.Page
         do { page = try open.feed.nextPage(at: now) } catch is PagedFeed.Interruption {
             return false
         }
-        for item in page.items { apply(item, apps: apps) }
+        for item in page.items { apply(item, model: model) }
         let (position, changes) = open.feed.takeProgress()
         (cursor, connection) = (position.text, open)
         for (scope, entries) in changes {
@@ -82,16 +82,16 @@ struct Connector {
         return !page.isCaughtUp
     }
 
-    private mutating func apply(_ item: FeedItem, apps: Apps) {
+    private mutating func apply(_ item: FeedItem, model: ClientModel) {
         let (scope, isNew) = (item.scope, seen.insert(item.id).inserted)
         switch item.kind {
         case .change(_, let entry?, _, _) where entry.merge == .log:
-            let cell = Apps.cell(scope, entry.record.key)
+            let cell = ClientModel.cell(scope, entry.record.key)
             table[scope, default: [:]][item.id] = Row(
-                cells: [cell: [Apps.number(entry.record.body)]], entry: entry.dot)
+                cells: [cell: [ClientModel.writeID(entry.record.body)]], entry: entry.dot)
         case .change(let key, _, let state, _) where isNew:
             table[scope, default: [:]][key.description] = Row(
-                cells: apps.shown(state, of: key, in: scope),
+                cells: model.visibleWrites(state, of: key, in: scope),
                 conflict: state.versions.count > 1 ? (key, state.value?.record.body) : nil,
                 serverChanges: serverChanges)
             stale[scope]?.remove(key.description)
@@ -115,7 +115,7 @@ struct Connector {
     func cells(
         comparedWith shown: [Oracle.Cell: [Oracle.WriteID]], at store: Store
     ) throws -> [Oracle.Cell: [Oracle.WriteID]] {
-        let revoked = try store.reader.read { try $0.facts(Needs()).revoked }
+        let revoked = try store.reader.read { try $0.fetch(ReadSet()).revoked }
         var all: [Oracle.Cell: Set<Oracle.WriteID>] = [:]
         for (scope, rows) in table {
             for row in rows.values {

@@ -19,7 +19,7 @@ struct ConnectorDriver {
     /// Lets the connector of the node's site read a few pages, if it is connected to this node.
     ///
     /// On one call in eight, the connector reconnects to this node first.
-    mutating func visit(_ node: SimulatedNode, _ store: Store, apps: Apps) throws {
+    mutating func poll(_ node: SimulatedNode, _ store: Store, model: ClientModel) throws {
         var connector = connectors.removeValue(forKey: node.site) ?? Connector()
         defer { connectors[node.site] = connector }
         if random.next() % 8 == 0 {
@@ -29,12 +29,14 @@ struct ConnectorDriver {
         guard connector.isConnected(to: node) else { return }
         for _ in 0..<random.next() % 6 {
             clock += .seconds(1)
-            if try !connector.readPage(at: clock, apps: apps) { return }
+            if try !connector.readPage(at: clock, model: model) { return }
         }
     }
 
     /// Drains every connector once the mesh has converged. Returns what is wrong, if anything.
-    mutating func judge(_ nodes: [SimulatedNode], apps: Apps, history: History) throws -> String? {
+    mutating func check(_ nodes: [SimulatedNode], model: ClientModel, history: History) throws
+        -> String?
+    {
         for site in connectors.keys.sorted() {
             let running = nodes.filter { $0.site == site && $0.store != nil }
             guard var connector = connectors[site], let first = running.first else { continue }
@@ -47,17 +49,17 @@ struct ConnectorDriver {
                 if resets || !connector.isConnected(to: node) {
                     try connector.connect(to: node, store, pageSize: 500, resets: resets)
                 }
-                clock += ScopeFollower.patienceWhenEmpty
-                while try connector.readPage(at: clock, apps: apps) {}
+                clock += ScopeFollower.timeoutWhenEmpty
+                while try connector.readPage(at: clock, model: model) {}
             }
             connectors[site] = connector
-            let shown = try apps.everything(store).filter { node.reads($0.key.scope) }
+            let shown = try model.readAll(store).filter { node.reads($0.key.scope) }
                 .mapValues { Array(Set($0)) }
             let cells = try connector.cells(comparedWith: shown, at: store)
             let name = "the connector of \(site)"
-            history.oracle.restart(name, cells.filter { node.reads($0.key.scope) })
-            if let fault = history.oracle.judge(follower: name, shown) {
-                return "\(node.name): \(fault)"
+            history.oracle.recordResync(name, cells.filter { node.reads($0.key.scope) })
+            if let violation = history.oracle.check(consumer: name, shown) {
+                return "\(node.name): \(violation)"
             }
         }
         return nil

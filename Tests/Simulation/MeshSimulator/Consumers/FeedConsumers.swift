@@ -9,7 +9,7 @@ internal import MeshStore
 /// roams between servers and one connector.
 final class FeedConsumers {
     /// A consumer that stays with one machine, across its processes.
-    private struct Resident {
+    private struct PinnedConsumer {
         var position: FeedPosition = .beginning
         var epoch: [UInt8] = []
         var isConnected: Bool = true
@@ -18,25 +18,25 @@ final class FeedConsumers {
     private let log: RunLog
     private let servers: Servers
     private let history: History
-    private let apps: Apps
+    private let model: ClientModel
     /// By machine.
-    private var residents: [Int: Resident] = [:]
+    private var pinned: [Int: PinnedConsumer] = [:]
     /// By site.
     private var roaming: [String: RoamingConsumer] = [:]
     private var connectors: ConnectorDriver
     /// Separate from the scheduler's, so that roaming does not change the rest of a run.
     private var random: SeededGenerator
 
-    init(seed: UInt64, log: RunLog, servers: Servers, history: History, apps: Apps) {
-        (self.log, self.servers, self.history, self.apps) = (log, servers, history, apps)
+    init(seed: UInt64, log: RunLog, servers: Servers, history: History, model: ClientModel) {
+        (self.log, self.servers, self.history, self.model) = (log, servers, history, model)
         connectors = ConnectorDriver(seed: seed)
         random = SeededGenerator(seed: ~seed)
     }
 
-    func isConnected(to node: SimulatedNode) -> Bool { residents[node.index]?.isConnected ?? true }
+    func isConnected(to node: SimulatedNode) -> Bool { pinned[node.index]?.isConnected ?? true }
 
     func disconnect(from node: SimulatedNode) {
-        residents[node.index, default: Resident()].isConnected = false
+        pinned[node.index, default: PinnedConsumer()].isConnected = false
     }
 
     func connect(to node: SimulatedNode) { read(from: node) }
@@ -46,16 +46,18 @@ final class FeedConsumers {
     private func read(from node: SimulatedNode) {
         guard let store = node.store, log.failure == nil else { return }
         do {
-            try advance(&residents[node.index, default: Resident()], at: node, store: store)
+            try advance(&pinned[node.index, default: PinnedConsumer()], at: node, store: store)
             if try roam(to: node, store: store, moves: random.next() % 8 == 0) {
                 log.mark(.wandered)
             }
-            try connectors.visit(node, store, apps: apps)
+            try connectors.poll(node, store, model: model)
         } catch { servers.storeFailed(at: node, with: error) }
     }
 
     /// Reads the feed to its end, and fetches each key that it names.
-    private func advance(_ consumer: inout Resident, at node: SimulatedNode, store: Store) throws {
+    private func advance(_ consumer: inout PinnedConsumer, at node: SimulatedNode, store: Store)
+        throws
+    {
         let isReconnecting: Bool = !consumer.isConnected
         if consumer.epoch != store.reader.epoch || isReconnecting {
             consumer.isConnected = true
@@ -71,10 +73,10 @@ final class FeedConsumers {
             let (changes, position) = try store.reader.changes(after: consumer.position, limit: 500)
             for change in changes where !change.scope.namespace.hasPrefix("_") {
                 let state: KeyState? = try store.reader.get(change.key, in: change.scope)
-                for (cell, values) in apps.shown(state, of: change.key, in: change.scope) {
+                for (cell, values) in model.visibleWrites(state, of: change.key, in: change.scope) {
                     if values.count > 1, change.scope.namespace != "stock" { hasSiblings = true }
                     history.observe(cell, shows: values, at: node)
-                    history.oracle.tell(node.name, cell, shows: values)
+                    history.oracle.recordFeedEvent(node.name, cell, shows: values)
                 }
             }
             guard position > consumer.position else { break }
@@ -85,18 +87,18 @@ final class FeedConsumers {
     }
 
     private func resync(at node: SimulatedNode, store: Store) throws {
-        let cells = try apps.everything(store)
+        let cells = try model.readAll(store)
         for (cell, values) in cells.sorted(by: { $0.key < $1.key }) {
             history.observe(cell, shows: values, at: node)
         }
-        history.oracle.restart(node.name, cells)
+        history.oracle.recordResync(node.name, cells)
         if cells.values.contains(where: { $0.count > 1 }) { log.mark(.siblings) }
         log.mark(.feedAnew)
     }
 
     private func roam(to node: SimulatedNode, store: Store, moves: Bool) throws -> Bool {
         try roaming[node.site, default: RoamingConsumer(site: node.site)]
-            .read(from: node, store: store, moves: moves, apps: apps, history: history)
+            .read(from: node, store: store, moves: moves, model: model, history: history)
     }
 
     // MARK: Checking
@@ -109,8 +111,8 @@ final class FeedConsumers {
                 let store = node.store
             else { continue }
             _ = try roam(to: node, store: store, moves: true)
-            let cells = try apps.everything(store).filter { node.reads($0.key.scope) }
-            if let violation = history.oracle.judge(follower: consumer.name, cells) {
+            let cells = try model.readAll(store).filter { node.reads($0.key.scope) }
+            if let violation = history.oracle.check(consumer: consumer.name, cells) {
                 return "\(node.name): \(violation)"
             }
         }
@@ -119,6 +121,6 @@ final class FeedConsumers {
 
     /// Returns how a connector's table differs from a converged server's records, or nil.
     func checkConnectors(at nodes: [SimulatedNode]) throws -> String? {
-        try connectors.judge(nodes, apps: apps, history: history)
+        try connectors.check(nodes, model: model, history: history)
     }
 }

@@ -31,13 +31,13 @@ struct RoamingConsumer {
     ///
     /// - Returns: Whether it came from another server and resumed without a resync.
     mutating func read(
-        from node: SimulatedNode, store: Store, moves: Bool, apps: Apps, history: History
+        from node: SimulatedNode, store: Store, moves: Bool, model: ClientModel, history: History
     ) throws -> Bool {
         // A server that has moved to this site holds more scopes than its neighbours.
         let scopes: @Sendable (Scope) -> Bool = { [certificate = node.identity.certificate] in
-            !$0.isOfMesh && certificate.allows(.read, $0)
+            !$0.isBuiltIn && certificate.allows(.read, $0)
         }
-        let (previous, damage) = (connection?.node, store.reader.damageMet)
+        let (previous, corruptionCount) = (connection?.node, store.reader.corruptionEvents)
         var hasResumed: Bool = false
         if !isConnected(to: node) {
             guard moves || previous == nil else { return false }
@@ -47,8 +47,8 @@ struct RoamingConsumer {
             }
             hasResumed = try connect(to: node, store: store, scopes: scopes)
             if !hasResumed {
-                let cells = try apps.everything(store).filter { node.reads($0.key.scope) }
-                history.oracle.restart(name, cells)
+                let cells = try model.readAll(store).filter { node.reads($0.key.scope) }
+                history.oracle.recordResync(name, cells)
             }
         }
         var next: Bookmark?
@@ -57,17 +57,20 @@ struct RoamingConsumer {
             do { page = try open.nextPage(at: .zero) } catch is PagedFeed.Interruption {
                 connection = nil
                 bookmark = nil
-                return try read(from: node, store: store, moves: true, apps: apps, history: history)
+                return try read(
+                    from: node, store: store, moves: true, model: model, history: history)
             }
             feed = open
             for change in page.changes {
-                for (cell, values) in apps.shown(change.state, of: change.key, in: change.scope) {
-                    history.oracle.tell(name, cell, shows: values)
+                for (cell, values) in model.visibleWrites(
+                    change.state, of: change.key, in: change.scope)
+                {
+                    history.oracle.recordFeedEvent(name, cell, shows: values)
                 }
             }
             if page.isCaughtUp {
                 next = try store.reader.bookmarks.make(
-                    at: open.position, of: "apps", since: damage, scopes)
+                    at: open.position, of: "apps", since: corruptionCount, scopes)
             }
         }
         (bookmark, bookmarkEpoch) = (next, store.reader.epoch)
@@ -82,7 +85,7 @@ struct RoamingConsumer {
         let resumed = try bookmark.flatMap {
             try store.reader.bookmarks.resume($0, of: bookmarkEpoch, scopes)
         }
-        let start = resumed ?? FollowerStart(at: store.reader.lastPosition)
+        let start = resumed ?? ConsumerStart(at: store.reader.lastPosition)
         feed = PagedFeed(store.reader, from: start, filter: FeedSubscription.Filter(scopes: scopes))
         return resumed != nil
     }

@@ -88,7 +88,7 @@ struct RolloutChecker {
     }
 
     /// Checks that a disk stores and serves the files of its active version.
-    mutating func disk(_ name: String, servedFiles: Int?, stored: Set<Int>) {
+    mutating func checkDisk(_ name: String, servedFiles: Int?, stored: Set<Int>) {
         guard let version = servers[name]?.serving else { return }
         let expected = publications[version]?.files
         require(servedFiles == expected, "\(name) serves the wrong files for \(version)")
@@ -141,7 +141,7 @@ struct RolloutChecker {
     // MARK: Liveness
 
     /// Checks one server once the faults have ended and every record has had time to arrive.
-    mutating func settled(_ name: String, minute: Int, stored: Set<Int>) {
+    mutating func checkSettled(_ name: String, minute: Int, stored: Set<Int>) {
         guard let server = servers[name] else { return }
         let open = publications.filter { version, publication in
             let isFirstStage = publication.stages[server.site, default: 0] == 0
@@ -167,7 +167,7 @@ struct RolloutChecker {
     }
 
     /// Checks at the same point that the current release is not waiting for a stage without cause.
-    mutating func settledStages(minute: Int) {
+    mutating func checkStages(minute: Int) {
         guard let version = publications.filter({ $0.value.minute <= minute }).keys.max(),
             let publication = publications[version], !halted.contains(version),
             let stage = (1..<max(1, publication.stageCount)).first(where: {

@@ -56,7 +56,7 @@ final class RolloutServer {
 
     func crash() {
         guard isRunning else { return }
-        world.note(.crash, name)
+        world.record(.crash, name)
         rollout = nil
         downloads = [:]
         process += 1
@@ -97,11 +97,11 @@ final class RolloutServer {
         var inputs = [input]
         while !inputs.isEmpty, let effects = rollout?.step(inputs.removeFirst(), at: time) {
             for effect in effects {
-                if world.fault(percent: 2) { return crash() }
+                if world.injectsFault(percent: 2) { return crash() }
                 if let result = perform(effect) { inputs.append(result) }
                 let served: Int? = disk.activeManifest.map { SimulatedPublisher.files(of: $0) }
                 let stored = storedFiles
-                world.checker.disk(name, servedFiles: served, stored: stored)
+                world.checker.checkDisk(name, servedFiles: served, stored: stored)
             }
         }
     }
@@ -110,19 +110,19 @@ final class RolloutServer {
         switch effect {
         case .download(let release, _): download(release)
         case .cancelDownload(let manifest):
-            world.note(.downloadCancelled, name)
+            world.record(.downloadCancelled, name)
             downloads[manifest] = nil
         case .mark(_, let marker, let number): disk.markers[marker] = number
         case .activate(let release): return activate(release)
         case .deactivate: preconditionFailure("no scenario changes a server's groups")
         case .probe(_, let number, let run): probe(number, run: run)
         case .prune(_, let retention):
-            if !disk.manifests.isSubset(of: retention.manifests) { world.note(.prune, name) }
+            if !disk.manifests.isSubset(of: retention.manifests) { world.record(.prune, name) }
             disk.manifests.formIntersection(retention.manifests)
             downloads = downloads.filter { retention.manifests.contains($0.key) }
         case .report(let lines): report(lines)
         case .decide(let decision):
-            if !world.fault(percent: 10) { world.decide(decision, by: self) }
+            if !world.injectsFault(percent: 10) { world.decide(decision, by: self) }
         case .offer, .notice: break
         }
         return nil
@@ -136,8 +136,8 @@ final class RolloutServer {
         after(delay) { server in
             guard server.downloads[manifest] == serial else { return }
             server.downloads[manifest] = nil
-            if server.world.fault(percent: 10) {
-                server.world.note(.downloadFailed, server.name)
+            if server.world.injectsFault(percent: 10) {
+                server.world.record(.downloadFailed, server.name)
                 server.submit(.downloadFailed(channel: channel, manifest: manifest, reason: "full"))
             } else {
                 server.disk.manifests.insert(manifest)
@@ -147,13 +147,13 @@ final class RolloutServer {
     }
 
     private func activate(_ release: Release) -> RolloutInput {
-        guard !world.fault(percent: 5) else {
-            world.note(.activationFailed, name)
+        guard !world.injectsFault(percent: 5) else {
+            world.record(.activationFailed, name)
             return .activated(channel: release.channel, error: "I/O error")
         }
         let isRevert = disk.active.map { release.number < $0 } ?? false
         let isScheduled = !release.activateAt.isEmpty
-        world.note(
+        world.record(
             isRevert ? .revert : isScheduled ? .scheduledActivation : .activation,
             "\(name) \(release.number)")
         (disk.active, disk.activeManifest) = (release.number, release.manifest)
@@ -164,12 +164,13 @@ final class RolloutServer {
 
     private func probe(_ number: ReleaseNumber, run: UInt64) {
         let files = disk.activeManifest.map { SimulatedPublisher.files(of: $0) } ?? 0
-        let fails = world.isBroken(files, at: member.site) || world.fault(percent: 30)
-        let outcome: ProbeOutcome = world.fault(percent: 4) ? .notRun : fails ? .failed : .passed
+        let fails = world.isBroken(files, at: member.site) || world.injectsFault(percent: 30)
+        let outcome: ProbeOutcome =
+            world.injectsFault(percent: 4) ? .notRun : fails ? .failed : .passed
         after(world.duration(upTo: 8)) { server in
             let seconds = server.world.seconds
             if outcome == .notRun {
-                server.world.note(.probeNotRun, server.name)
+                server.world.record(.probeNotRun, server.name)
             } else {
                 server.world.checker.probed(
                     server.name, Int(number.version), passed: outcome == .passed, at: seconds)
@@ -179,7 +180,7 @@ final class RolloutServer {
     }
 
     private func report(_ lines: [ChannelProgress]) {
-        guard !world.fault(percent: 5) else {
+        guard !world.injectsFault(percent: 5) else {
             return after(.zero) { $0.submit(.reportFailed) }
         }
         for line in lines {

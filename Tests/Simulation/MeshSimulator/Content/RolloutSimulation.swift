@@ -45,16 +45,16 @@ package final class RolloutSimulation {
     /// Runs to the end, or to the first violation.
     package func run() -> Report {
         for site in ["hq", "hq", "s1", "s1", "s2"] { join(site) }
-        after(.zero) { [unowned self] in self.act() }
+        after(.zero) { [unowned self] in self.performRandomAction() }
         while checker.violation == nil, let event = queue.next(by: Self.end) {
             now = event.at
-            event.act()
+            event.action()
         }
         for server in servers {
             let (minute, stored) = (server.minute, server.storedFiles)
-            checker.settled(server.name, minute: minute, stored: stored)
+            checker.checkSettled(server.name, minute: minute, stored: stored)
         }
-        checker.settledStages(minute: minute)
+        checker.checkStages(minute: minute)
         return Report(violation: checker.violation, counts: counts, trace: trace)
     }
 
@@ -72,7 +72,7 @@ package final class RolloutSimulation {
     }
 
     /// Whether to inject a fault now. Never true once the faults have ended.
-    func fault(percent: UInt64) -> Bool {
+    func injectsFault(percent: UInt64) -> Bool {
         seconds < Self.faultSeconds && random.next() % 100 < percent
     }
 
@@ -81,7 +81,7 @@ package final class RolloutSimulation {
         return serial
     }
 
-    func note(_ event: Event, _ detail: String) {
+    func record(_ event: Event, _ detail: String) {
         counts[event, default: 0] += 1
         trace.append("\(Int(seconds))s \(event.rawValue) \(detail)")
     }
@@ -90,7 +90,7 @@ package final class RolloutSimulation {
 
     // MARK: Operators and faults
 
-    private func act() {
+    private func performRandomAction() {
         guard seconds < Self.faultSeconds else { return }
         let server = servers[Int(random.next() % UInt64(servers.count))]
         switch random.next() % 10 {
@@ -99,17 +99,17 @@ package final class RolloutSimulation {
             guard let latest = server.latestRelease,
                 let rollback = SimulatedPublisher.rollback(of: latest)
             else { break }
-            note(.rollback, "\(rollback.signed.release.number) at \(server.name)")
+            record(.rollback, "\(rollback.signed.release.number) at \(server.name)")
             release(rollback, at: server)
         case 5, 6: server.crash()
         case 7, 8:
             server.partitionedUntil = now.advanced(by: duration(upTo: 240))
-            note(.partition, server.name)
+            record(.partition, server.name)
         default:
             let sites = SimulatedPublisher.sites
             if servers.count < 8 { join(sites[Int(random.next() % UInt64(sites.count))]) }
         }
-        after(duration(upTo: 90)) { [unowned self] in self.act() }
+        after(duration(upTo: 90)) { [unowned self] in self.performRandomAction() }
     }
 
     private func publish() {
@@ -120,7 +120,7 @@ package final class RolloutSimulation {
             broken[published.description.files] = Set(sites)
         }
         let new = published.signed.release
-        note(.publication, "\(new.number) \(new.activateAt) \(new.stages)")
+        record(.publication, "\(new.number) \(new.activateAt) \(new.stages)")
         release(published, at: servers[0])
     }
 
@@ -142,7 +142,7 @@ package final class RolloutSimulation {
             name, member, settings: settings, timeZone: timeZone, world: self)
         servers.append(server)
         checker.joined(name, site: site, hasProbe: settings.hasProbe)
-        note(.join, name)
+        record(.join, name)
         for record in log { send(record, from: servers[0], to: [server]) }
         // The centre lists a new server before that server starts.
         after(.seconds(10)) { [unowned server] in server.start() }
@@ -152,7 +152,7 @@ package final class RolloutSimulation {
 
     func decide(_ decision: StageDecision, by server: RolloutServer) {
         let (version, seconds) = (Int(decision.release.version), seconds)
-        note(decision.stage == nil ? .halt : .stageOpened, decision.key)
+        record(decision.stage == nil ? .halt : .stageOpened, decision.key)
         if let stage = decision.stage {
             checker.stageOpened(stage, of: version, at: seconds)
         } else {
@@ -172,7 +172,7 @@ package final class RolloutSimulation {
             var delay = Duration.zero
             if reader !== author {
                 let healed = max(author.partitionedUntil, reader.partitionedUntil, now)
-                delay = healed.since(now) + duration(upTo: fault(percent: 10) ? 120 : 2)
+                delay = healed.since(now) + duration(upTo: injectsFault(percent: 10) ? 120 : 2)
             }
             after(delay) { [unowned reader] in reader.receive(record, serial: serial) }
         }

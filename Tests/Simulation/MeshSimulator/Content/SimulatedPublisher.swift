@@ -14,7 +14,7 @@ struct SimulatedPublisher {
     /// A minute that no run reaches.
     private static let distantMinute = 1200
 
-    private let charter: Charter
+    private let delegation: PublisherDelegation
     private let mesh: MeshID
     private var version: UInt64 = 0
     /// The files of the latest release that was not scheduled, which a rollback restores.
@@ -25,7 +25,7 @@ struct SimulatedPublisher {
         let root = RootDocument(
             name: "simulated", created: 0, threshold: 1, roots: [key], enrol: [key.publicKey.id])
         mesh = root.meshID
-        charter = Charter(
+        delegation = PublisherDelegation(
             channel: Self.channel, epoch: 1, threshold: 1, keys: [key.publicKey.id], root: root,
             signers: [])
     }
@@ -64,7 +64,9 @@ struct SimulatedPublisher {
         let rollback: Release? = previousFiles.map { self.release(version + 1, files: $0) }
         if minute == 0 { previousFiles = files }
         return (
-            SignedRelease(release, charter: charter, mesh: mesh, signers: [], wayBack: rollback),
+            SignedRelease(
+                release, delegation: delegation, mesh: mesh, signers: [],
+                presignedRollback: rollback),
             RolloutChecker.Publication(
                 files: files, minute: minute, stages: stageOfSite, stageCount: release.stages.count,
                 holdSeconds: Double(release.holdSeconds))
@@ -73,11 +75,11 @@ struct SimulatedPublisher {
 
     /// The rollback that was signed together with a release.
     static func rollback(of signed: SignedRelease) -> Published? {
-        guard let back = signed.back else { return nil }
+        guard let rollback = signed.rollback else { return nil }
         let description = RolloutChecker.Publication(
-            files: files(of: back.release.manifest), minute: 0, stages: [:], stageCount: 0,
+            files: files(of: rollback.release.manifest), minute: 0, stages: [:], stageCount: 0,
             holdSeconds: 0)
-        return (back, description)
+        return (rollback, description)
     }
 
     private func release(_ version: UInt64, files: Int) -> Release {

@@ -31,14 +31,15 @@ final class Adversary {
         (self.network, self.history) = (network, history)
     }
 
-    func tell(_ lie: Lie, from node: SimulatedNode) {
+    func inject(_ lie: Lie, from node: SimulatedNode) {
         guard node.isUp, let store = node.store else { return }
         let forger: Forger = newForger(node)
         log.mark(.lied)
         if !network.establishedLinks(of: node).isEmpty { liesSent.insert(lie) }
         // The victim is never revoked, because servers do not wait for the dots of a revoked node.
         let victim: SimulatedNode = fleet.centre
-        let author: Author = victim.store?.reader.author ?? Author(node: victim.id, life: Life(1))
+        let author: Author =
+            victim.store?.reader.author ?? Author(node: victim.id, generation: WriterGeneration(1))
         let number: Int = scheduler.draw(below: 6)
         let key: RecordKey = Self.key(number)
         switch lie {
@@ -46,11 +47,11 @@ final class Adversary {
             broadcast(forger.note(key, seen: [Dot(author: author, sequence: 1 << 20)]), from: node)
             keysWithInventedDots[victim.id, default: []].append(key)
         case .invention:
-            let nobody = Author(node: victim.id, life: Life(scheduler.draw()))
-            broadcast(forger.note(key, seen: [Dot(author: nobody, sequence: 1)]), from: node)
+            let invented = Author(node: victim.id, generation: WriterGeneration(scheduler.draw()))
+            broadcast(forger.note(key, seen: [Dot(author: invented, sequence: 1)]), from: node)
             keysWithInventedDots[victim.id, default: []].append(key)
         case .inheritance:
-            let own = Inheritance(life: store.reader.author.life, through: 1 << 20)
+            let own = Inheritance(generation: store.reader.author.generation, through: 1 << 20)
             broadcast(forger.note(key, inherits: [own]), from: node)
             keysWithInventedDots[node.id, default: []].append(key)
         case .jump: broadcast(forger.note(key, first: 1 << 62), from: node)
@@ -67,7 +68,7 @@ final class Adversary {
             broadcast(forger.price(key), from: node)
         case .forgery: broadcast(forger.note(key, swappedFor: Self.key(number + 1)), from: node)
         case .frontier:
-            let name = LogName(scope: Apps.notes, author: author)
+            let name = LogName(scope: ClientModel.notes, author: author)
             send(from: node) { _ in [.have(name, through: 1 << 30)] }
         case .noise: send(from: node) { _ in [noise()] }
         }
@@ -83,11 +84,13 @@ final class Adversary {
     }
 
     private func newForger(_ node: SimulatedNode) -> Forger {
-        Forger(node.identity, generation: Life(drawn: scheduler.draw()))
+        Forger(node.identity, generation: WriterGeneration(random: scheduler.draw()))
     }
 
     /// Honest servers may accept the forged value, so they need only agree about this key.
-    private func exempt(_ key: RecordKey) { history.oracle.spoil(Apps.cell(Apps.notes, key)) }
+    private func exempt(_ key: RecordKey) {
+        history.oracle.markByzantine(ClientModel.cell(ClientModel.notes, key))
+    }
 
     /// - Parameter messages: Returns what to send on the link with this index.
     private func send(from node: SimulatedNode, _ messages: (Int) -> [LinkMessage]) {
@@ -116,9 +119,9 @@ final class Adversary {
         for _ in 0..<3 {
             let forger: Forger = newForger(node)
             broadcast(forger.note(key, inherits: lineage), from: node)
-            lineage.append(Inheritance(life: forger.author.life, through: 1))
+            lineage.append(Inheritance(generation: forger.author.generation, through: 1))
         }
-        let forger = Forger(node.identity, generation: Life(sealing: scheduler.draw()))
+        let forger = Forger(node.identity, generation: WriterGeneration(summary: scheduler.draw()))
         let summaries: [CommitsMessage] = [
             forger.summary(of: lineage.reversed()), forger.summary(of: Array(lineage.prefix(2))),
         ]
@@ -130,17 +133,19 @@ final class Adversary {
     /// It uses only revocations that every running server has, since others still trust the key.
     private func backdate(_ key: RecordKey, from accomplice: SimulatedNode) {
         for revocation in fleet.revocations {
-            let cut = revocation.cuts.first { $0.scope == Apps.notes && !$0.life.isSeal }
-            guard let cut, !cut.lists.isEmpty,
+            let cutoff = revocation.cutoffs.first {
+                $0.scope == ClientModel.notes && !$0.generation.isSummary
+            }
+            guard let cutoff, !cutoff.lists.isEmpty,
                 let victim = fleet.nodes.first(where: { $0.id == revocation.node }),
-                fleet.nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || has(cut, at: $0) })
+                fleet.nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || has(cutoff, at: $0) })
             else { continue }
             let state = accomplice.readStore(reportingTo: log) {
-                try $0.reader.get(key, in: Apps.notes)
+                try $0.reader.get(key, in: ClientModel.notes)
             }
             let seen: [Dot] = state?.versions.map(\.dot) ?? []
-            let sequence: UInt64 = 1 + scheduler.draw() % cut.through
-            let note: CommitsMessage = Forger(victim.identity, generation: cut.life)
+            let sequence: UInt64 = 1 + scheduler.draw() % cutoff.through
+            let note: CommitsMessage = Forger(victim.identity, generation: cutoff.generation)
                 .note(key, seen: seen.sorted(), first: sequence)
             // A message without a range may fill in sequence numbers before the end of a log.
             let fill = CommitsMessage(
@@ -150,9 +155,9 @@ final class Adversary {
         }
     }
 
-    private func has(_ cut: Revocation.Cut, at node: SimulatedNode) -> Bool {
-        cut.lists.allSatisfy { name in
-            let scope: Scope = Inventory.scope(of: cut.scope)
+    private func has(_ cutoff: Revocation.Cutoff, at node: SimulatedNode) -> Bool {
+        cutoff.lists.allSatisfy { name in
+            let scope: Scope = Inventory.scope(of: cutoff.scope)
             let list = node.readStore(reportingTo: log) {
                 try $0.reader.get(Inventory.key(of: name), in: scope)
             }

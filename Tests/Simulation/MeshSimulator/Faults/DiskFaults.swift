@@ -52,7 +52,7 @@ extension SimulatedDisk {
     /// Corrupts rows and gives their pages valid checksums, as faulty memory does.
     fileprivate func corruptCommits() throws {
         let file: String = path + "mesh.sqlite"
-        let code: Int32 = try PageLayer.withChecksums(file) {
+        let code: Int32 = try ChecksumVFS.withChecksums(file) {
             var db: OpaquePointer?
             defer { sqlite3_close_v2(db) }
             sqlite3_open_v2(file, &db, SQLITE_OPEN_READWRITE, nil)
@@ -72,9 +72,9 @@ struct DiskFaults {
 
     func corrupt(_ target: CorruptionTarget, of node: SimulatedNode) {
         switch target {
-        case .database: corruptStopped(node) { node.disk.rot($0, &scheduler.random) }
+        case .database: corruptStopped(node) { node.disk.corrupt($0, &scheduler.random) }
         case .value(let key):
-            corruptRecord(of: node) { try $0.reader.get(RecordKey(key), in: Apps.notes) }
+            corruptRecord(of: node) { try $0.reader.get(RecordKey(key), in: ClientModel.notes) }
         case .revocation:
             corruptRecord(of: node) { store in
                 let first: Revocation? = try store.reader.allRevocations().first
@@ -91,7 +91,7 @@ struct DiskFaults {
 
     private func corruptRecord(of node: SimulatedNode, _ read: (Store) throws -> KeyState?) {
         let bytes: [UInt8]? = node.readStore(reportingTo: log, read)?.value?.record.encoded
-        corruptStopped(node) { file in bytes.flatMap { node.disk.rot(file, in: $0) } }
+        corruptStopped(node) { file in bytes.flatMap { node.disk.corrupt(file, in: $0) } }
     }
 
     /// The server stops for this, because pages in its write-ahead log would hide the damage.
@@ -106,10 +106,10 @@ struct DiskFaults {
         let wasUp: Bool = node.isUp
         switch file {
         // Only a process that dies leaves a write-ahead log behind.
-        case .wal: if scheduler.chance(0.5) { servers.crash(node) } else { servers.kill(node) }
+        case .wal: if scheduler.flip(0.5) { servers.crash(node) } else { servers.kill(node) }
         case .notes: servers.stop(node)
         }
-        if let offset = node.disk.rot("mesh.sqlite-\(file)", &scheduler.random) {
+        if let offset = node.disk.corrupt("mesh.sqlite-\(file)", &scheduler.random) {
             log.mark(file == .wal ? .rotInLog : .rotInNotes)
             // Corrupt local metadata excuses neither a lost record nor a failed start.
             if file == .wal { recordCorruption(of: node, at: offset) }
@@ -135,7 +135,8 @@ struct DiskFaults {
     private func scrubCompletely(_ node: SimulatedNode) {
         scrub(node)
         do {
-            if try node.store?.reader.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0
+            if try node.store?.reader.scrubber.step(after: .beginning, limit: 10_000).corruptCount
+                ?? 0 > 0
             {
                 log.fail("the scrub of \(node.name) has missed corrupt commits")
             }
@@ -149,19 +150,21 @@ struct DiskFaults {
             var cursor: ScrubCursor = .beginning
             repeat {
                 // The store removes what the last step found before the next one reads.
-                store.writer.settle()
+                store.writer.waitUntilIdle()
                 let step = try store.reader.scrubber.step(after: cursor)
-                if step.found > 0 { log.say("\(node.name) finds \(step.found) rotten") }
+                if step.corruptCount > 0 {
+                    log.debug("\(node.name) finds \(step.corruptCount) rotten")
+                }
                 cursor = step.next
             } while cursor != .beginning
-            store.writer.settle()
+            store.writer.waitUntilIdle()
         } catch { return servers.storeFailed(at: node, with: error) }
         log.mark(.scrubbed)
         servers.settle(store, at: node)
     }
 
     private func recordCorruption(of node: SimulatedNode, at offset: Int) {
-        log.say("a bit flips in \(node.name) at \(offset)")
+        log.debug("a bit flips in \(node.name) at \(offset)")
         node.isCorrupt = true
         history.recordCorruption(at: node)
     }

@@ -13,8 +13,8 @@ struct Forger {
     private let signingKey: SigningKey
     private let mesh: MeshID
 
-    init(_ identity: DataDirectory.Identity, generation: Life) {
-        author = Author(node: identity.certificate.node, life: generation)
+    init(_ identity: DataDirectory.Identity, generation: WriterGeneration) {
+        author = Author(node: identity.certificate.node, generation: generation)
         (signingKey, mesh) = (identity.nodeKey, identity.root.meshID)
     }
 
@@ -25,12 +25,12 @@ struct Forger {
     ) -> CommitsMessage {
         let record: [UInt8] = record(key, seen: seen)
         return message(
-            sign(record, in: Apps.notes, first: first, inherits: inherits, policy: policy))
+            sign(record, in: ClientModel.notes, first: first, inherits: inherits, policy: policy))
     }
 
     /// Forges a commit whose header is signed for one key, but which holds the record of another.
     func note(_ key: RecordKey, swappedFor other: RecordKey) -> CommitsMessage {
-        let signed: Commit = sign(record(key), in: Apps.notes)
+        let signed: Commit = sign(record(key), in: ClientModel.notes)
         return message(
             Commit(
                 header: signed.header, signature: signed.signature, proof: signed.proof,
@@ -45,8 +45,9 @@ struct Forger {
     /// Forges a lineage summary: a commit without records that lists earlier writer generations.
     func summary(of lineage: [Inheritance]) -> CommitsMessage {
         let header = CommitHeader(
-            scope: Apps.notes, author: author, first: 1, count: 1, previous: .zero, root: .zero,
-            policy: policyID(of: Apps.notes), inherits: lineage)
+            scope: ClientModel.notes, author: author, first: 1, count: 1, previous: .zero,
+            root: .zero,
+            policy: policyID(of: ClientModel.notes), inherits: lineage)
         return message(
             Commit(
                 header: header, signature: signingKey.sign(header.encoded, for: .commit, in: mesh),
@@ -54,7 +55,7 @@ struct Forger {
     }
 
     private func policyID(of scope: Scope) -> PolicyID {
-        guard let policy = Apps.namespaces[scope.namespace] else {
+        guard let policy = ClientModel.namespaces[scope.namespace] else {
             preconditionFailure("every run defines '\(scope.namespace)'")
         }
         return policy.id(for: scope.namespace, in: mesh)

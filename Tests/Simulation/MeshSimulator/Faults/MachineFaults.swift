@@ -49,7 +49,7 @@ final class MachineFaults {
     func restoreImage(of node: SimulatedNode) {
         guard let image = images[node.index] else { return }
         // An operator may also copy the files back without rebooting the machine.
-        if scheduler.chance(0.5) { servers.crash(node) } else { servers.kill(node) }
+        if scheduler.flip(0.5) { servers.crash(node) } else { servers.kill(node) }
         restore(image, at: node)
     }
 
@@ -58,7 +58,7 @@ final class MachineFaults {
         guard let image = images[node.index] else { return }
         restoreImage(of: node)
         node.inode += 1
-        if !image.isCorrupt { history.stock.record(.evident, at: node) }
+        if !image.isCorrupt { history.stock.record(.detectable, at: node) }
     }
 
     private func image(of node: SimulatedNode) -> Image {
@@ -97,7 +97,7 @@ final class MachineFaults {
         if abs(node.clock.wall.distance(to: process.wall)) > 2000 {
             log.mark(.clockSkipped)
         } else {
-            history.oracle.fork(fleet.disks(of: node), but: image.held)
+            history.oracle.recordFork(fleet.disks(of: node), keeping: image.held)
         }
         servers.start(node, continuing: process)
     }
@@ -111,14 +111,14 @@ final class MachineFaults {
         clone.inode = node.inode
         clone.disk.restore(node.disk.image)
         clone.isCorrupt = node.isCorrupt
-        history.oracle.place(history.oracle.held(on: node.index), on: clone.index)
+        history.oracle.recordReplicas(history.oracle.held(on: node.index), on: clone.index)
         servers.start(clone)
     }
 
     /// Does nothing to an original.
-    func retireClone(_ node: SimulatedNode) { if node.isClone { scrap(node) } }
+    func retireClone(_ node: SimulatedNode) { if node.isClone { destroy(node) } }
 
-    private func scrap(_ node: SimulatedNode) {
+    private func destroy(_ node: SimulatedNode) {
         servers.retire(node)
         node.disk.wipe()
         history.recordEmptyDisk(at: node)
@@ -138,7 +138,7 @@ final class MachineFaults {
     /// Destroys a machine, and enrols an empty one under its name.
     func replace(_ node: SimulatedNode) {
         guard isRemovable(node) else { return }
-        scrap(node)
+        destroy(node)
         log.mark(.replaced)
         let ticket: Ticket = node.identity.certificate.ticket
         let identity = trust.identity(
@@ -171,13 +171,13 @@ final class MachineFaults {
             return log.mark(.stayed)
         }
         servers.post(.leave, to: node)
-        history.oracle.leave(node.index, to: target.index)
+        history.oracle.recordHandoff(node.index, to: target.index)
         // Undetected corruption may have hit any of the writes that the target claims.
-        if target.isCorrupt { history.oracle.lose(target.index, because: .corruption) }
+        if target.isCorrupt { history.oracle.recordLoss(target.index, because: .corruption) }
         log.mark(.left)
         // The machine must not restart, but it needs time to send its last messages.
         node.isRetired = true
-        scheduler.schedule(after: .milliseconds(500)) { self.scrap(node) }
+        scheduler.schedule(after: .milliseconds(500)) { self.destroy(node) }
     }
 
     /// Whether the machine is in service, and its identity has never been cloned.

@@ -45,7 +45,7 @@ struct ProcessFaults {
         }
         scheduler.schedule(after: .seconds(years + 1)) {
             // The machine's own clock has advanced only if its battery has lasted.
-            if scheduler.chance(0.5) { node.clock.jump(by: Self.year * years) }
+            if scheduler.flip(0.5) { node.clock.jump(by: Self.year * years) }
             servers.start(node)
         }
     }

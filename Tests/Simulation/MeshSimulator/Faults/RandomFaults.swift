@@ -33,7 +33,7 @@ struct RandomFaults {
     private func varyBandwidth() {
         guard scheduler.now < end else { return }
         network.conditions.bytesPerSecond = nil
-        if scheduler.chance(0.33) { perform(.bandwidth(scheduler.pick([32, 64, 256, 1024]))) }
+        if scheduler.flip(0.33) { perform(.bandwidth(scheduler.pick([32, 64, 256, 1024]))) }
         scheduler.schedule(after: scheduler.jittered(.seconds(12), by: 0.9), varyBandwidth)
     }
 
@@ -55,7 +55,7 @@ struct RandomFaults {
             perform(.wan(site: node.site, isCut: true))
             later(.wan(site: node.site, isCut: false))
         case 2:
-            perform(.oneWay(site: node.site, isOutward: scheduler.chance(0.5)))
+            perform(.oneWay(site: node.site, isOutward: scheduler.flip(0.5)))
             later(.wan(site: node.site, isCut: false))
         case 3, 4:
             perform(.kill(name))
@@ -72,25 +72,25 @@ struct RandomFaults {
             perform(.delay(node: name, namespace: namespace, count: 8))
             later(.resume(name))
         case 10:
-            let sign: Int = scheduler.chance(0.5) ? 1 : -1
+            let sign: Int = scheduler.flip(0.5) ? 1 : -1
             perform(.clock(name, by: .seconds(sign * Self.decadeSeconds)))
         case 11:
             perform(.cable(name, isOut: true))
-            if scheduler.chance(0.5), hasTime(for: .seconds(3)) {
+            if scheduler.flip(0.5), hasTime(for: .seconds(3)) {
                 perform(.rush(node: name, count: 100))
             }
             later(.cable(name, isOut: false))
         case 12: perform(.image(name))
         case 13:
-            let wipes: Bool = !machines.hasImage(of: node) || scheduler.chance(0.5)
+            let wipes: Bool = !machines.hasImage(of: node) || scheduler.flip(0.5)
             perform(wipes ? .wipe(name) : scheduler.pick([.restore(name), .copyBack(name)]))
             later(.start(name))
         case 14: perform(.sleep(name, years: 3))
         case 15: sometimesRevoke(node)
         case 16, 17:
-            if !machines.hasSnapshot(of: node) || scheduler.chance(0.5) { perform(.snapshot(name)) }
+            if !machines.hasSnapshot(of: node) || scheduler.flip(0.5) { perform(.snapshot(name)) }
             guard hasTime(for: duration) else { return }
-            later(scheduler.chance(0.75) ? .revert(name) : .rewind(name))
+            later(scheduler.flip(0.75) ? .revert(name) : .rewind(name))
         case 18: clone(node, for: duration)
         case 19, 20: impairDisk(of: name, for: duration)
         case 21, 22:
@@ -99,8 +99,8 @@ struct RandomFaults {
         case 23, 24, 25: lie(from: name)
         case 26: defineInConflict(for: duration)
         case 27: perform(.rename(name))
-        case 28: if scheduler.chance(0.5) { perform(.replace(name)) }
-        case 29: if scheduler.chance(0.5) { perform(.leave(name)) }
+        case 28: if scheduler.flip(0.5) { perform(.replace(name)) }
+        case 29: if scheduler.flip(0.5) { perform(.leave(name)) }
         case 30, 31: restartRepeatedly(name)
         case 32: perform(.rot(name, .file(scheduler.pick(SideFile.allCases))))
         case 33, 34:
@@ -117,7 +117,7 @@ struct RandomFaults {
 
     private func impairDisk(of name: String, for duration: Duration) {
         perform(.disk(name, scheduler.pick(DiskFault.allCases)))
-        if scheduler.chance(0.5) { schedule(.power(name, afterWrites: 0), after: duration) }
+        if scheduler.flip(0.5) { schedule(.power(name, afterWrites: 0), after: duration) }
         schedule(.disk(name, nil), after: duration + .seconds(1))
         schedule(.start(name), after: duration + .seconds(2))
     }
@@ -134,7 +134,7 @@ struct RandomFaults {
                 perform(.write(node: name, namespace: namespace, count: 3))
             }
             scheduler.schedule(after: .milliseconds(1500 * count)) {
-                if scheduler.chance(0.7) { return perform(.reboot(name)) }
+                if scheduler.flip(0.7) { return perform(.reboot(name)) }
                 perform(.stop(name))
                 schedule(.start(name), after: .milliseconds(100))
             }
@@ -144,7 +144,7 @@ struct RandomFaults {
     /// Partitions the central servers, and has each define one namespace differently.
     private func defineInConflict(for duration: Duration) {
         let centres = fleet.nodes.filter { $0.site == "centre" && !$0.isClone && !$0.isRetired }
-        for (index, centre) in centres.prefix(Apps.definitions.count).enumerated() {
+        for (index, centre) in centres.prefix(ClientModel.definitions.count).enumerated() {
             if index > 0 { network.unplug(centre) }
             perform(.define(centre.name, namespace: "club", way: index))
             scheduler.schedule(after: duration) { network.plugIn(centre) }
@@ -154,7 +154,7 @@ struct RandomFaults {
     /// Clones a machine, after a clean stop or as it runs, and lets both work for a while.
     private func clone(_ node: SimulatedNode, for duration: Duration) {
         guard !node.isClone, fleet.disks(of: node).count == 1 else { return }
-        if scheduler.chance(0.5) { perform(.stop(node.name)) }
+        if scheduler.flip(0.5) { perform(.stop(node.name)) }
         perform(.copy(node.name))
         perform(.start(node.name))
         scheduler.schedule(after: duration) {
@@ -165,7 +165,7 @@ struct RandomFaults {
     private func lie(from name: String) {
         let lie: Lie = scheduler.pick(Lie.allCases)
         // Hundreds of siblings slow down every read of their key, so few runs have them.
-        if lie == .crowd, scheduler.chance(0.8) { return }
+        if lie == .crowd, scheduler.flip(0.8) { return }
         perform(.lie(name, lie))
     }
 
@@ -173,7 +173,7 @@ struct RandomFaults {
     /// namespace is lost with a central server that has not yet replicated its definition.
     private func sometimesRevoke(_ node: SimulatedNode) {
         let centre: SimulatedNode = fleet.centre
-        guard scheduler.chance(0.3), node.site != "centre", centre.isUp, !centre.isPaused,
+        guard scheduler.flip(0.3), node.site != "centre", centre.isUp, !centre.isPaused,
             !fleet.isRevoked(node)
         else { return }
         perform(.revoke(node.name, through: centre.name))

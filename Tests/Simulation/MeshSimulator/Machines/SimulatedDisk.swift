@@ -12,7 +12,7 @@ final class SimulatedDisk: Sendable {
     static let sectorByteCount = 512
     private static let prefix = "/simulated/"
 
-    enum Written: Sendable {
+    enum WriteResult: Sendable {
         case done, full, failed
     }
 
@@ -37,9 +37,9 @@ final class SimulatedDisk: Sendable {
         var isDead = false
         var fault: DiskFault?
         var hasRefusedWrite = false
-        var changes = 0
+        var changeCount = 0
         /// The value of `changeCount` at each sync that a lying disk only pretended to perform.
-        var promises: [Int] = []
+        var fakedSyncs: [Int] = []
     }
 
     struct Loss: Equatable {
@@ -66,7 +66,7 @@ final class SimulatedDisk: Sendable {
         Self.mounted.withLock { $0[path] = self }
     }
 
-    static func holding(_ path: String) -> SimulatedDisk? {
+    static func containing(_ path: String) -> SimulatedDisk? {
         guard path.hasPrefix(prefix), let end = path.dropFirst(prefix.count).firstIndex(of: "/")
         else { return nil }
         return mounted.withLock { $0[String(path[...end])] }
@@ -86,7 +86,7 @@ final class SimulatedDisk: Sendable {
             // A disk that stops lying flushes its cache.
             if state.fault == .lying, fault != .lying {
                 for name in state.files.keys { state.files[name]?.unsynced = [] }
-                state.promises = []
+                state.fakedSyncs = []
             }
             state.fault = fault
         }
@@ -100,32 +100,34 @@ final class SimulatedDisk: Sendable {
     /// Corrupts one bit (which a rebuild corrects), two bits or a whole sector, at random.
     ///
     /// - Returns: The offset, or nil if the file is empty or missing.
-    func rot(_ name: String, _ random: inout SeededGenerator) -> Int? {
-        let (chance, kind) = (random.next(), random.next())
+    func corrupt(_ name: String, _ random: inout SeededGenerator) -> Int? {
+        let (draw, kind) = (random.next(), random.next())
         return state.withLock { state in
             guard let count = state.files[name]?.bytes.count, count > 0 else { return nil }
-            let place = Int(chance % UInt64(count))
+            let position = Int(draw % UInt64(count))
             switch kind >> 8 & 3 {
             case 0:
-                let start = place - place % Self.sectorByteCount
+                let start = position - position % Self.sectorByteCount
                 for offset in start..<min(count, start + Self.sectorByteCount) {
                     state.files[name]?.bytes[offset] = 0
                 }
-            case 1: state.files[name]?.bytes[place] ^= 3 << (kind % 7)
-            default: state.files[name]?.bytes[place] ^= 1 << (kind % 8)
+            case 1: state.files[name]?.bytes[position] ^= 3 << (kind % 7)
+            default: state.files[name]?.bytes[position] ^= 1 << (kind % 8)
             }
-            return place
+            return position
         }
     }
 
     /// Flips the last two bits of every occurrence of `pattern` in a file.
     ///
     /// - Returns: The first corrupted offset, or nil if there is no occurrence.
-    func rot(_ name: String, in part: [UInt8]) -> Int? {
+    func corrupt(_ name: String, in pattern: [UInt8]) -> Int? {
         state.withLock { state in
-            let places = (state.files[name]?.bytes ?? []).ranges(of: part).map { $0.upperBound - 1 }
-            for place in places { state.files[name]?.bytes[place] ^= 3 }
-            return places.first
+            let positions = (state.files[name]?.bytes ?? []).ranges(of: pattern).map {
+                $0.upperBound - 1
+            }
+            for position in positions { state.files[name]?.bytes[position] ^= 3 }
+            return positions.first
         }
     }
 
@@ -147,11 +149,11 @@ final class SimulatedDisk: Sendable {
 
     /// Loses a random subset of the unsynced writes, and makes the disk usable again.
     func cutPower(_ random: inout SeededGenerator) -> Loss {
-        var seed = SeededGenerator(seed: random.next())
+        var generator = SeededGenerator(seed: random.next())
         return state.withLock { state in
             var loss = Loss()
             if state.fault == .lying {
-                loss.lost = Self.loseTail(&state, &seed)
+                loss.lost = Self.loseTail(&state, &generator)
                 state.isDead = false
                 state.writesLeft = nil
                 state.fault = nil
@@ -159,7 +161,7 @@ final class SimulatedDisk: Sendable {
             }
             for name in state.files.keys.sorted() {
                 guard var file = state.files[name] else { continue }
-                Self.lose(&file, &seed, loss: &loss)
+                Self.loseUnsynced(&file, &generator, loss: &loss)
                 state.files[name] = file
             }
             state.isDead = false
@@ -170,14 +172,14 @@ final class SimulatedDisk: Sendable {
 
     /// Rolls a lying disk back to one of its faked syncs, and returns the number of lost writes.
     private static func loseTail(_ state: inout State, _ random: inout SeededGenerator) -> Int {
-        let kept =
-            state.promises.isEmpty
-            ? 0 : state.promises[Int(random.next() % UInt64(state.promises.count))]
-        state.promises = []
+        let lastDurable =
+            state.fakedSyncs.isEmpty
+            ? 0 : state.fakedSyncs[Int(random.next() % UInt64(state.fakedSyncs.count))]
+        state.fakedSyncs = []
         var lost = 0
         for name in state.files.keys.sorted() {
             guard var file = state.files[name] else { continue }
-            for change in file.unsynced.reversed() where change.number > kept {
+            for change in file.unsynced.reversed() where change.number > lastDurable {
                 undo(change, &file.bytes)
                 lost += 1
             }
@@ -187,7 +189,7 @@ final class SimulatedDisk: Sendable {
         return lost
     }
 
-    private static func lose(
+    private static func loseUnsynced(
         _ file: inout File, _ random: inout SeededGenerator, loss: inout Loss
     ) {
         let changes = file.unsynced
@@ -260,7 +262,7 @@ final class SimulatedDisk: Sendable {
     /// Renames a file if it exists, atomically and durably. Returns false if the disk fails.
     func rename(_ name: String, to target: String) -> Bool {
         state.withLock { state in
-            guard Self.takesWrite(&state) else { return false }
+            guard Self.acceptWrite(&state) else { return false }
             if let file = state.files.removeValue(forKey: name) { state.files[target] = file }
             return true
         }
@@ -279,33 +281,33 @@ final class SimulatedDisk: Sendable {
                 return nil
             }
             let bytes = state.files[name]?.bytes ?? []
-            let there = max(0, min(count, bytes.count - offset))
+            let available = max(0, min(count, bytes.count - offset))
             bytes.withUnsafeBytes { source in
-                if there > 0 {
+                if available > 0 {
                     target.copyMemory(
-                        from: UnsafeRawBufferPointer(rebasing: source[offset..<offset + there])
-                            .baseAddress ?? UnsafeRawPointer(target), byteCount: there)
+                        from: UnsafeRawBufferPointer(rebasing: source[offset..<offset + available])
+                            .baseAddress ?? UnsafeRawPointer(target), byteCount: available)
                 }
             }
-            if there < count { memoryZero(target + there, count - there) }
-            return there
+            if available < count { memoryZero(target + available, count - available) }
+            return available
         }
     }
 
     /// Writes bytes, which are not durable until `sync`.
-    func write(_ name: String, at offset: Int, _ bytes: [UInt8]) -> Written {
+    func write(_ name: String, at offset: Int, _ bytes: [UInt8]) -> WriteResult {
         state.withLock { state in
-            guard Self.takesWrite(&state), var file = state.files[name] else { return .failed }
+            guard Self.acceptWrite(&state), var file = state.files[name] else { return .failed }
             let length = file.bytes.count
             if state.fault == .full, offset + bytes.count > length { return .full }
             state.files[name] = nil
             let end = min(length, offset + bytes.count)
             let before = offset < end ? Array(file.bytes[offset..<end]) : []
             Self.put(bytes, offset, bytes: &file.bytes)
-            state.changes += 1
+            state.changeCount += 1
             file.unsynced.append(
                 Change(
-                    number: state.changes, offset: offset, before: before, after: bytes,
+                    number: state.changeCount, offset: offset, before: before, after: bytes,
                     lengths: (length, file.bytes.count)))
             state.files[name] = file
             return .done
@@ -315,15 +317,15 @@ final class SimulatedDisk: Sendable {
     /// Shortens a file, which is not durable until `sync`.
     func truncate(_ name: String, to length: Int) -> Bool {
         state.withLock { state in
-            guard Self.takesWrite(&state), var file = state.files[name] else { return false }
+            guard Self.acceptWrite(&state), var file = state.files[name] else { return false }
             let old = file.bytes.count
             guard length < old else { return true }
             let tail = Array(file.bytes[length...])
             file.bytes.removeLast(old - length)
-            state.changes += 1
+            state.changeCount += 1
             file.unsynced.append(
                 Change(
-                    number: state.changes, offset: length, before: tail, after: [],
+                    number: state.changeCount, offset: length, before: tail, after: [],
                     lengths: (old, length)))
             state.files[name] = file
             return true
@@ -333,9 +335,11 @@ final class SimulatedDisk: Sendable {
     /// Makes a file's writes durable, unless the disk is lying.
     func sync(_ name: String) -> Bool {
         state.withLock { state in
-            guard Self.takesWrite(&state) else { return false }
+            guard Self.acceptWrite(&state) else { return false }
             if state.fault == .lying {
-                if state.promises.last != state.changes { state.promises.append(state.changes) }
+                if state.fakedSyncs.last != state.changeCount {
+                    state.fakedSyncs.append(state.changeCount)
+                }
             } else {
                 state.files[name]?.unsynced = []
             }
@@ -343,7 +347,7 @@ final class SimulatedDisk: Sendable {
         }
     }
 
-    private static func takesWrite(_ state: inout State) -> Bool {
+    private static func acceptWrite(_ state: inout State) -> Bool {
         if let left = state.writesLeft {
             if left <= 0 { state.isDead = true }
             state.writesLeft = left - 1

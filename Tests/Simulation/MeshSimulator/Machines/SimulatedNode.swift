@@ -22,12 +22,12 @@ final class SimulatedNode {
     }
 
     /// Memory that survives a process but not a power cut.
-    final class Memory: MachineMemory {
+    final class Memory: StartMarkStore {
         private let mark = Mutex<StartMark?>(nil)
 
         func read() -> StartMark? { mark.withLock { $0 } }
         func write(_ mark: StartMark) { self.mark.withLock { $0 = mark } }
-        func leave() {}
+        func unlock() {}
         func lose() { mark.withLock { $0 = nil } }
     }
 
@@ -38,14 +38,14 @@ final class SimulatedNode {
     /// The encryption key that the server escrows with its peers.
     ///
     /// Rows stay unencrypted, because random nonces would make the disks of two runs differ.
-    var storageKey: StorageSeal?
+    var storageKey: StorageCipher?
     /// The peers that have confirmed that they hold `storageKey`.
     var escrowAddresses: Set<Address> = []
     let disk = SimulatedDisk()
     let clock: WallClock
     let machine = Memory()
     /// The number of writer generations (sets of logs, begun at a reboot) in one summary.
-    var lineageLives: Int
+    var lineageLengthMax: Int
     /// Whether the disk was cloned from another machine, whose identity this one shares.
     var isClone: Bool = false
     /// Changes when the database is replaced by another file, but not with an image of the disk.
@@ -73,7 +73,7 @@ final class SimulatedNode {
         self.identity = identity
         self.clock = clock
         // Runs are short, and reach lineage summaries only with two or three generations in each.
-        lineageLives = 2 + index % 2
+        lineageLengthMax = 2 + index % 2
     }
 
     var id: NodeID { identity.certificate.node }
@@ -110,22 +110,23 @@ final class SimulatedNode {
         let storage: RecoveringStore
         do {
             storage = try RecoveringStore.open(
-                path: disk.path + "mesh.sqlite", identity: identity, seal: nil, host: host
+                path: disk.path + "mesh.sqlite", identity: identity, cipher: nil, host: host
             ) { event in
                 if case .rebuildStarted = event { memory = nil }  // Only a new process rebuilds.
                 if case .rebuildStarted = event { inode += 1 }
                 notify(event)
             } makeStore: { records, notes in
                 try Store(
-                    records: records, notes: notes, identity: identity, lock: nil, seal: storageKey,
-                    random: host.random, wallMilliseconds: { clock.wall }, machine: machine,
-                    memory: memory?.start, lineageLives: lineageLives)
+                    records: records, notes: notes, identity: identity, lock: nil,
+                    cipher: storageKey,
+                    random: host.random, wallMilliseconds: { clock.wall }, markStore: machine,
+                    memory: memory?.start, lineageLengthMax: lineageLengthMax)
             }
         } catch { throw StoreError(error) }
         storage.store.identifyCopy(as: "\(inode)")
         CopyNote(storage.store.reader).identify(origin: nil, isFirstStart: !wasOpened && !isClone)
         wasOpened = true
-        storage.store.beat(at: memory?.wall ?? clock.wall)
+        storage.store.heartbeat(at: memory?.wall ?? clock.wall)
         return storage
     }
 }

@@ -12,8 +12,8 @@ final class SimulatedTrust {
     private(set) var root: RootDocument
     private(set) var secrets: MeshSecrets
     private let roots: [SigningKey]
-    private var enrol: SigningKey
-    private let revoke: SigningKey
+    private var enrolKey: SigningKey
+    private let revokeKey: SigningKey
     /// The hashes of everything that the enrolment keys have signed, for a rotation's allowlist.
     private var signed: Set<Digest> = []
     private var random: SeededGenerator
@@ -22,13 +22,13 @@ final class SimulatedTrust {
 
     init(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        enrol = SigningKey(seed: Self.bytes(&random))
+        enrolKey = SigningKey(seed: Self.bytes(&random))
         roots = (0..<3).map { _ in SigningKey(seed: Self.bytes(&random)) }
-        revoke = SigningKey(seed: Self.bytes(&random))
+        revokeKey = SigningKey(seed: Self.bytes(&random))
         root = RootDocument(
             name: "simulated", created: 1_700_000_000_000, threshold: 2, roots: roots,
-            enrol: [enrol.publicKey.id],
-            revoke: [revoke.publicKey.id])
+            enrol: [enrolKey.publicKey.id],
+            revoke: [revokeKey.publicKey.id])
         secrets = MeshSecrets(MeshSecret(epoch: 1, value: Self.bytes(&random)))
         self.random = random
     }
@@ -47,11 +47,15 @@ final class SimulatedTrust {
     /// Signs the revocation of a node whose logs end at `cutoffs`.
     ///
     /// A small `cutoffsMax` splits it into several documents, as for a server with many logs.
-    func revocations(of card: Certificate, cuts: [Revocation.Cut], most: Int = 3) -> [Revocation] {
-        Revocation.shares(of: cuts, reason: "simulated", most: most).map { share in
+    func revocations(of certificate: Certificate, cutoffs: [Revocation.Cutoff], cutoffsMax: Int = 3)
+        -> [Revocation]
+    {
+        Revocation.parts(of: cutoffs, reason: "simulated", countMax: cutoffsMax).map { share in
             Revocation(
-                of: card.node, created: 1_700_000_000_000, reason: "simulated", span: share.span,
-                cuts: share.cuts, serials: [card.ticket.serial], key: revoke, mesh: root.meshID)
+                of: certificate.node, created: 1_700_000_000_000, reason: "simulated",
+                span: share.span,
+                cutoffs: share.cutoffs, serials: [certificate.ticket.serial], key: revokeKey,
+                mesh: root.meshID)
         }
     }
 
@@ -70,48 +74,49 @@ final class SimulatedTrust {
         created: UInt64
     ) -> PolicyDocument {
         let document = PolicyDocument(
-            of: namespace, policy, retention: retention, created: created, key: enrol,
+            of: namespace, policy, retention: retention, created: created, key: enrolKey,
             mesh: root.meshID)
-        signed.insert(Honours.name(of: document.body, for: .definition))
+        signed.insert(Allowlist.entry(of: document.body, for: .definition))
         return document
     }
 
     func fleetChange(_ setting: FleetChange.Setting, created: UInt64) -> FleetChange {
-        let change = FleetChange(setting, created: created, key: enrol, mesh: root.meshID)
-        signed.insert(Honours.name(of: change.document.body, for: .fleet))
+        let change = FleetChange(setting, created: created, key: enrolKey, mesh: root.meshID)
+        signed.insert(Allowlist.entry(of: change.document.body, for: .fleet))
         return change
     }
 
     func approve(_ certificate: Certificate) -> Certificate {
-        signed.insert(Honours.name(of: certificate.fingerprint.hash.array, for: .approval))
-        return certificate.approved(by: enrol, in: root.meshID)
+        signed.insert(Allowlist.entry(of: certificate.fingerprint.hash.array, for: .approval))
+        return certificate.approved(by: enrolKey, in: root.meshID)
     }
 
     func nextSecret() -> SecretDocument {
         let secret = MeshSecret(epoch: secrets.newest.epoch + 1, value: Self.bytes(&random))
-        let change = SecretDocument(secret, key: enrol, mesh: root.meshID)
-        signed.insert(Honours.name(of: change.body, for: .secret))
+        let change = SecretDocument(secret, key: enrolKey, mesh: root.meshID)
+        signed.insert(Allowlist.entry(of: change.body, for: .secret))
         secrets = MeshSecrets(secrets.first, changes: secrets.changes + [change])
         return change
     }
 
     /// Replaces the enrolment key, and retains everything that it has signed but `ticket`.
     func rotate(withdrawing ticket: Ticket?) throws(TrustError) -> RootDocument {
-        if let ticket { signed.remove(Honours.name(of: ticket.body, for: .ticket)) }
-        enrol = SigningKey(seed: Self.bytes(&random))
+        if let ticket { signed.remove(Allowlist.entry(of: ticket.body, for: .ticket)) }
+        enrolKey = SigningKey(seed: Self.bytes(&random))
         root = try root.next(
             created: root.current.created + 1, threshold: 2, roots: roots.map(\.publicKey.id),
-            enrol: [enrol.publicKey.id], revoke: [revoke.publicKey.id], honours: Honours(signed),
+            enrol: [enrolKey.publicKey.id], revoke: [revokeKey.publicKey.id],
+            allowlist: Allowlist(signed),
             signers: roots)
         return root
     }
 
-    func erasure(of key: RecordKey, in scope: Scope, before: UInt64, places: Context) throws
+    func erasure(of key: RecordKey, in scope: Scope, before: UInt64, context: Context) throws
         -> Erasure
     {
         try Erasure(
             of: [Erasure.Target(key: key, in: scope, mesh: root.meshID)], in: scope, before: before,
-            places: places, key: enrol, mesh: root.meshID)
+            cutoffs: context, key: enrolKey, mesh: root.meshID)
     }
 
     /// Enrols the same keys again under another name.
@@ -139,9 +144,9 @@ final class SimulatedTrust {
             site: site, node: name, isCentral: isCentral, groups: [],
             grants: isCentral ? Grant.central : Grant.edge(site: site, groups: []),
             needsApproval: needsApproval)
-        signed.insert(Honours.name(of: ticket.body, for: .ticket))
+        signed.insert(Allowlist.entry(of: ticket.body, for: .ticket))
         let file = TicketFile(
-            root: root, enrol: enrol, secrets: secrets, ticketSeed: ticketKey.seed,
+            root: root, enrol: enrolKey, secrets: secrets, ticketSeed: ticketKey.seed,
             ticket: ticket,
             seeds: seeds)
         return DataDirectory.Identity(

@@ -14,42 +14,42 @@ internal import Synchronization
 /// Paths outside the simulated disks are passed to the `unix` VFS.
 ///
 /// Source: sqlite.org, "The OS Interface or VFS" and "WAL-mode File Format" (§2, locks).
-enum DiskLayer {
-    fileprivate static let former = UInt(bitPattern: sqlite3_vfs_find("unix"))
+enum SimulatedVFS {
+    fileprivate static let unixVFS = UInt(bitPattern: sqlite3_vfs_find("unix"))
 
     /// The first access in a process registers the VFS.
     static let isRegistered: Bool = {
-        guard let former = UnsafeMutablePointer<sqlite3_vfs>(bitPattern: former) else {
+        guard let unixVFS = UnsafeMutablePointer<sqlite3_vfs>(bitPattern: unixVFS) else {
             return false
         }
-        let layer = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
-        layer.initialize(to: sqlite3_vfs())
-        layer.pointee.iVersion = 2
-        layer.pointee.szOsFile = max(former.pointee.szOsFile, Int32(MemoryLayout<OpenFile>.size))
-        layer.pointee.mxPathname = 512
-        layer.pointee.zName = UnsafePointer(strdup("simulated"))
-        layer.pointee.xOpen = openFile
-        setPathMethods(layer)
+        let vfs = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
+        vfs.initialize(to: sqlite3_vfs())
+        vfs.pointee.iVersion = 2
+        vfs.pointee.szOsFile = max(unixVFS.pointee.szOsFile, Int32(MemoryLayout<OpenFile>.size))
+        vfs.pointee.mxPathname = 512
+        vfs.pointee.zName = UnsafePointer(strdup("simulated"))
+        vfs.pointee.xOpen = openFile
+        setPathMethods(vfs)
         // SQLite uses this only for temporary file names and WAL salts, so fixed bytes suffice.
-        layer.pointee.xRandomness = { _, count, out in
+        vfs.pointee.xRandomness = { _, count, out in
             for index in 0..<Int(count) { out?[index] = CChar(truncatingIfNeeded: index &* 37) }
             return count
         }
-        layer.pointee.xSleep = { _, microseconds in
+        vfs.pointee.xSleep = { _, microseconds in
             usleep(UInt32(clamping: microseconds))
             return microseconds
         }
-        layer.pointee.xCurrentTime = { _, out in
+        vfs.pointee.xCurrentTime = { _, out in
             out?.pointee = 2_451_544.5
             return SQLITE_OK
         }
-        layer.pointee.xCurrentTimeInt64 = { _, out in
+        vfs.pointee.xCurrentTimeInt64 = { _, out in
             out?.pointee = 211_813_444_800_000
             return SQLITE_OK
         }
-        layer.pointee.xGetLastError = { _, _, _ in 0 }
-        guard sqlite3_vfs_register(layer, 0) == SQLITE_OK else { return false }
-        PageLayer.put(over: "simulated")
+        vfs.pointee.xGetLastError = { _, _, _ in 0 }
+        guard sqlite3_vfs_register(vfs, 0) == SQLITE_OK else { return false }
+        ChecksumVFS.install(over: "simulated")
         return true
     }()
 
@@ -77,19 +77,19 @@ private final class Handle: Sendable {
     private let level = Mutex<Int32>(SQLITE_LOCK_NONE)
     private let isMapped = Mutex(false)
     private let slots = Mutex<[Int: Int32]>([:])
-    let deletes: Bool
+    let deletesOnClose: Bool
 
-    init(_ disk: SimulatedDisk, _ name: String, deletes: Bool) {
+    init(_ disk: SimulatedDisk, _ name: String, deletesOnClose: Bool) {
         self.disk = disk
         self.name = name
-        self.deletes = deletes
+        self.deletesOnClose = deletesOnClose
         shared = SharedFile.of(disk.path + name)
     }
 
     func lock(_ wanted: Int32) -> Int32 {
         level.withLock { level in
             if wanted <= level { return SQLITE_OK }
-            guard shared.raise(from: level, to: wanted) else { return SQLITE_BUSY }
+            guard shared.upgradeLock(from: level, to: wanted) else { return SQLITE_BUSY }
             level = wanted
             return SQLITE_OK
         }
@@ -98,15 +98,15 @@ private final class Handle: Sendable {
     func unlock(_ wanted: Int32) {
         level.withLock { level in
             if wanted >= level { return }
-            shared.lower(from: level, to: wanted)
+            shared.downgradeLock(from: level, to: wanted)
             level = wanted
         }
     }
 
     /// Maps or unmaps the WAL index. Unmapping releases this handle's locks on it.
-    func map(_ wanted: Bool) {
+    func setMapped(_ wanted: Bool) {
         isMapped.withLock { isMapped in
-            if isMapped != wanted { shared.mapped(wanted ? 1 : -1) }
+            if isMapped != wanted { shared.addMappings(wanted ? 1 : -1) }
             isMapped = wanted
         }
         if !wanted {
@@ -114,13 +114,15 @@ private final class Handle: Sendable {
                 defer { slots = [:] }
                 return slots
             }
-            for (slot, flag) in held { _ = shared.slots(slot, 1, flags: SQLITE_SHM_UNLOCK | flag) }
+            for (slot, flag) in held {
+                _ = shared.lockSlots(slot, 1, flags: SQLITE_SHM_UNLOCK | flag)
+            }
         }
     }
 
     /// Acquires or releases locks on the WAL index. Returns false if they are busy.
-    func slots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
-        guard shared.slots(offset, count, flags: flags) else { return false }
+    func lockSlots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
+        guard shared.lockSlots(offset, count, flags: flags) else { return false }
         let isUnlock = flags & SQLITE_SHM_UNLOCK != 0
         let kind = flags & (SQLITE_SHM_SHARED | SQLITE_SHM_EXCLUSIVE)
         slots.withLock { slots in
@@ -154,7 +156,7 @@ private final class SharedFile: Sendable {
         }
     }
 
-    func raise(from level: Int32, to wanted: Int32) -> Bool {
+    func upgradeLock(from level: Int32, to wanted: Int32) -> Bool {
         state.withLock { state in
             switch wanted {
             case SQLITE_LOCK_SHARED:
@@ -173,7 +175,7 @@ private final class SharedFile: Sendable {
         }
     }
 
-    func lower(from level: Int32, to wanted: Int32) {
+    func downgradeLock(from level: Int32, to wanted: Int32) {
         state.withLock { state in
             if level >= SQLITE_LOCK_RESERVED {
                 state.isReserved = false
@@ -198,7 +200,7 @@ private final class SharedFile: Sendable {
         return UnsafeMutableRawPointer(bitPattern: address)
     }
 
-    func slots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
+    func lockSlots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
         state.withLock { state in
             let range = offset..<min(8, offset + count)
             let isExclusive = flags & SQLITE_SHM_EXCLUSIVE != 0
@@ -215,7 +217,7 @@ private final class SharedFile: Sendable {
         }
     }
 
-    func mapped(_ change: Int) {
+    func addMappings(_ change: Int) {
         state.withLock { state in
             state.mappings += change
             guard state.mappings == 0 else { return }
@@ -231,7 +233,7 @@ private final class SharedFile: Sendable {
 private func resolve(_ name: UnsafePointer<CChar>?) -> (SimulatedDisk, String)? {
     guard let name else { return nil }
     let path = String(cString: name)
-    guard let disk = SimulatedDisk.holding(path) else { return nil }
+    guard let disk = SimulatedDisk.containing(path) else { return nil }
     return (disk, String(path.dropFirst(disk.path.count)))
 }
 
@@ -246,28 +248,28 @@ private let shortRead = SQLITE_IOERR | 2 << 8
 private let scratch = SimulatedDisk()
 private let scratchFiles = Atomic<Int>(0)
 
-private var former: UnsafeMutablePointer<sqlite3_vfs>? {
-    UnsafeMutablePointer<sqlite3_vfs>(bitPattern: DiskLayer.former)
+private var unixVFS: UnsafeMutablePointer<sqlite3_vfs>? {
+    UnsafeMutablePointer<sqlite3_vfs>(bitPattern: SimulatedVFS.unixVFS)
 }
 
-private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
-    layer.pointee.xDelete = { _, name, syncs in
+private func setPathMethods(_ vfs: UnsafeMutablePointer<sqlite3_vfs>) {
+    vfs.pointee.xDelete = { _, name, syncs in
         guard let (disk, name) = resolve(name) else {
-            return former?.pointee.xDelete?(former, name, syncs) ?? SQLITE_IOERR
+            return unixVFS?.pointee.xDelete?(unixVFS, name, syncs) ?? SQLITE_IOERR
         }
         disk.delete(name)
         return SQLITE_OK
     }
-    layer.pointee.xAccess = { _, name, flags, out in
+    vfs.pointee.xAccess = { _, name, flags, out in
         guard let (disk, name) = resolve(name) else {
-            return former?.pointee.xAccess?(former, name, flags, out) ?? SQLITE_IOERR
+            return unixVFS?.pointee.xAccess?(unixVFS, name, flags, out) ?? SQLITE_IOERR
         }
         out?.pointee = disk.exists(name) ? 1 : 0
         return SQLITE_OK
     }
-    layer.pointee.xFullPathname = { _, name, count, out in
+    vfs.pointee.xFullPathname = { _, name, count, out in
         guard resolve(name) != nil else {
-            return former?.pointee.xFullPathname?(former, name, count, out) ?? SQLITE_CANTOPEN
+            return unixVFS?.pointee.xFullPathname?(unixVFS, name, count, out) ?? SQLITE_CANTOPEN
         }
         guard let name, let out, strlen(name) < Int(count) else { return SQLITE_CANTOPEN }
         strcpy(out, name)
@@ -276,7 +278,7 @@ private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
 }
 
 private func openFile(
-    _ layer: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
+    _ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
     file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, out: UnsafeMutablePointer<Int32>?
 ) -> Int32 {
     guard let file else { return SQLITE_CANTOPEN }
@@ -287,15 +289,15 @@ private func openFile(
     } else if let named = resolve(name) {
         target = named
     } else {
-        return former?.pointee.xOpen?(former, name, file, flags, out) ?? SQLITE_CANTOPEN
+        return unixVFS?.pointee.xOpen?(unixVFS, name, file, flags, out) ?? SQLITE_CANTOPEN
     }
     guard target.0.open(target.1, creating: flags & SQLITE_OPEN_CREATE != 0) else {
         return SQLITE_CANTOPEN
     }
-    let handle = Handle(target.0, target.1, deletes: flags & SQLITE_OPEN_DELETEONCLOSE != 0)
+    let handle = Handle(target.0, target.1, deletesOnClose: flags & SQLITE_OPEN_DELETEONCLOSE != 0)
     let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
     open.pointee.handle = Unmanaged.passRetained(handle).toOpaque()
-    open.pointee.base.pMethods = UnsafePointer(bitPattern: DiskLayer.methods)
+    open.pointee.base.pMethods = UnsafePointer(bitPattern: SimulatedVFS.methods)
     out?.pointee = flags
     return SQLITE_OK
 }
@@ -308,8 +310,8 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         let handle = Unmanaged<Handle>.fromOpaque(raw).takeRetainedValue()
         open.pointee.handle = nil
         handle.unlock(SQLITE_LOCK_NONE)
-        handle.map(false)
-        if handle.deletes { handle.disk.delete(handle.name) }
+        handle.setMapped(false)
+        if handle.deletesOnClose { handle.disk.delete(handle.name) }
         return SQLITE_OK
     }
     methods.pointee.xRead = { file, buffer, count, offset in
@@ -360,18 +362,18 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
     }
     methods.pointee.xShmMap = { file, index, size, extend, out in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        handle.map(true)
+        handle.setMapped(true)
         let region = handle.shared.region(Int(index), Int(size), extending: extend != 0)
         out?.pointee = region
         return SQLITE_OK
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        return handle.slots(Int(offset), Int(count), flags: flags) ? SQLITE_OK : SQLITE_BUSY
+        return handle.lockSlots(Int(offset), Int(count), flags: flags) ? SQLITE_OK : SQLITE_BUSY
     }
     methods.pointee.xShmBarrier = { _ in atomicMemoryFence(ordering: .sequentiallyConsistent) }
     methods.pointee.xShmUnmap = { file, _ in
-        handle(file)?.map(false)
+        handle(file)?.setMapped(false)
         return SQLITE_OK
     }
 }

@@ -3,11 +3,11 @@
 /// The faults of the network. The default value has none.
 struct NetworkConditions {
     /// Sites that are partitioned from all others in both directions.
-    var cutSites: Set<String> = []
+    var partitionedSites: Set<String> = []
     /// Sites whose packets reach no other site.
-    var cutOutward: Set<String> = []
+    var outboundBlocked: Set<String> = []
     /// Sites that receive no packets from other sites.
-    var cutInward: Set<String> = []
+    var inboundBlocked: Set<String> = []
     /// The indices of machines that reach no other, even within their site.
     var unplugged: Set<Int> = []
     /// Pairs of machines between which nothing passes.
@@ -27,7 +27,8 @@ struct NetworkConditions {
         if unplugged.contains(from.index) || unplugged.contains(to.index) { return false }
         if !blocked.isEmpty, blocked.contains([from.index, to.index]) { return false }
         if from.site == to.site { return true }
-        return cutSites.isDisjoint(with: [from.site, to.site]) && !cutOutward.contains(from.site)
-            && !cutInward.contains(to.site)
+        return partitionedSites.isDisjoint(with: [from.site, to.site])
+            && !outboundBlocked.contains(from.site)
+            && !inboundBlocked.contains(to.site)
     }
 }

@@ -29,7 +29,7 @@ final class SimulatedNetwork {
         var remote: Endpoint?
         var isEstablished: Bool = false
         /// Whether the handshake has paused for a root document, which has a longer timeout.
-        var isSettling: Bool = false
+        var awaitsRoot: Bool = false
         var isClosed: Bool = false
         /// When the last segment that this end has sent arrives.
         var lastArrival = Instant(nanoseconds: 0)
@@ -68,8 +68,8 @@ final class SimulatedNetwork {
     // MARK: Reachability
 
     /// Whether packets pass in both directions.
-    func connects(_ one: SimulatedNode, _ other: SimulatedNode) -> Bool {
-        carries(from: one, to: other) && carries(from: other, to: one)
+    func connects(_ node: SimulatedNode, _ other: SimulatedNode) -> Bool {
+        carries(from: node, to: other) && carries(from: other, to: node)
     }
 
     private func carries(from: SimulatedNode, to: SimulatedNode) -> Bool {
@@ -93,19 +93,19 @@ final class SimulatedNetwork {
     }
 
     /// Makes a firewall drop everything between two machines, which still reach all others.
-    func setBlocked(_ isBlocked: Bool, between one: SimulatedNode, and other: SimulatedNode) {
+    func setBlocked(_ isBlocked: Bool, between node: SimulatedNode, and other: SimulatedNode) {
         if isBlocked {
-            conditions.blocked.insert([one.index, other.index])
+            conditions.blocked.insert([node.index, other.index])
         } else {
-            conditions.blocked.remove([one.index, other.index])
+            conditions.blocked.remove([node.index, other.index])
             deliverHeldSegments()
         }
     }
 
     func reconnect(site: String) {
-        conditions.cutSites.remove(site)
-        conditions.cutOutward.remove(site)
-        conditions.cutInward.remove(site)
+        conditions.partitionedSites.remove(site)
+        conditions.outboundBlocked.remove(site)
+        conditions.inboundBlocked.remove(site)
         deliverHeldSegments()
     }
 
@@ -144,12 +144,12 @@ final class SimulatedNetwork {
         _ datagram: [UInt8], from: SimulatedNode, to: SimulatedNode,
         receive: @escaping ([UInt8]) -> Void
     ) {
-        guard carries(from: from, to: to), !scheduler.chance(conditions.loss) else { return }
+        guard carries(from: from, to: to), !scheduler.flip(conditions.loss) else { return }
         var bytes = datagram
-        if scheduler.chance(conditions.truncation) {
+        if scheduler.flip(conditions.truncation) {
             bytes.removeLast(scheduler.draw(in: 0...bytes.count))
         }
-        for _ in 0..<(scheduler.chance(conditions.duplication) ? 2 : 1) {
+        for _ in 0..<(scheduler.flip(conditions.duplication) ? 2 : 1) {
             // The factor lets datagrams overtake each other.
             let delay: Duration = latency(from: from, to: to) * scheduler.draw(in: 1...3)
             scheduler.schedule(after: delay) {
@@ -192,7 +192,7 @@ final class SimulatedNetwork {
 
     private func expectHandshake(at end: Endpoint, within timeout: Duration) {
         scheduler.schedule(after: timeout) {
-            if exchange(&end.isSettling, with: false) {
+            if exchange(&end.awaitsRoot, with: false) {
                 self.expectHandshake(at: end, within: .seconds(60))
             } else if !end.isEstablished {
                 self.close(end, reason: "no handshake in time")
@@ -302,22 +302,21 @@ final class SimulatedNetwork {
 
     private func encrypt(_ message: [UInt8], at end: Endpoint) {
         do throws(LinkError) {
-            transmit(.bytes(try end.machine.seal(message)), from: end)
+            transmit(.bytes(try end.machine.encrypt(message)), from: end)
         } catch { close(end, reason: "\(error)") }
     }
 
     private func transmit(_ segment: Segment, from end: Endpoint) {
         guard let remote = end.remote else { return }
         var segment = segment
-        if case .bytes(var bytes) = segment, !bytes.isEmpty, scheduler.chance(conditions.corruption)
-        {
+        if case .bytes(var bytes) = segment, !bytes.isEmpty, scheduler.flip(conditions.corruption) {
             let offset: Int = scheduler.draw(below: bytes.count)
             bytes[offset] ^= 1 << UInt8(scheduler.draw(below: 8))
             segment = .bytes(bytes)
         }
         var delay: Duration = latency(from: end.node, to: remote.node)
         // Each loss costs a retransmission timeout.
-        for _ in 0..<6 where scheduler.chance(conditions.loss) { delay += .milliseconds(200) }
+        for _ in 0..<6 where scheduler.flip(conditions.loss) { delay += .milliseconds(200) }
         // A segment never overtakes the one before it.
         var arrival: Instant = max(
             scheduler.now.advanced(by: delay), end.lastArrival.advanced(by: .nanoseconds(1)))
@@ -399,7 +398,7 @@ final class SimulatedNetwork {
                 isLocal: remote.site == end.node.site, host: remote.host,
                 datagramKey: SimulatedTrust.bytes(&scheduler.random))
             deliver(.linkUp(end.id, peer, origin), end.node)
-        case .settling: end.isSettling = true
+        case .transferringRoot: end.awaitsRoot = true
         case .newRoot(let root): deliverRoot(root, end.node)
         case .ended(let error): close(end, reason: "\(error)")
         }

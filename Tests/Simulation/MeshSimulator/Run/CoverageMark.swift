@@ -3,7 +3,7 @@
 /// A coverage point: an event that a scenario can require, to prove that it tests what it should.
 ///
 /// The raw values appear in scenario files and in the output of `meshsim`.
-package enum Mark: String, CaseIterable, Sendable {
+package enum CoverageMark: String, CaseIterable, Sendable {
     /// A link broke because its packets were lost.
     case linkLost = "link-lost"
     /// A link was closed because its bytes were corrupted in transit.

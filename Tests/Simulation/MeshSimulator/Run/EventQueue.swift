@@ -7,16 +7,16 @@ struct EventQueue {
     struct Event {
         let at: Instant
         let number: UInt64
-        let act: () -> Void
+        let action: () -> Void
     }
 
     /// A binary heap.
     private var events: [Event] = []
-    private var added: UInt64 = 0
+    private var addedCount: UInt64 = 0
 
-    mutating func add(at time: Instant, _ act: @escaping () -> Void) {
-        added += 1
-        events.append(Event(at: time, number: added, act: act))
+    mutating func add(at time: Instant, _ action: @escaping () -> Void) {
+        addedCount += 1
+        events.append(Event(at: time, number: addedCount, action: action))
         var child = events.count - 1
         while child > 0 {
             let parent = (child - 1) / 2
@@ -26,8 +26,8 @@ struct EventQueue {
         }
     }
 
-    private func isEarlier(_ one: Int, _ other: Int) -> Bool {
-        (events[one].at, events[one].number) < (events[other].at, events[other].number)
+    private func isEarlier(_ index: Int, _ other: Int) -> Bool {
+        (events[index].at, events[index].number) < (events[other].at, events[other].number)
     }
 
     /// Removes and returns the earliest event, if it is due by `end`.

@@ -15,9 +15,9 @@ final class RunLog {
     private static let stepsMax: Int = 100_000
     private static let fnvPrime: UInt64 = 0x100_0000_01b3
 
-    var narrates: Bool = false
+    var isVerbose: Bool = false
     private(set) var failure: String?
-    private(set) var marks: [Mark: Int] = [:]
+    private(set) var marks: [CoverageMark: Int] = [:]
     private(set) var steps: Int = 0
     /// The FNV-1a hash of all engine steps and of what they sent.
     private(set) var traceHash: UInt64 = 0xcbf2_9ce4_8422_2325
@@ -27,10 +27,10 @@ final class RunLog {
 
     private var milliseconds: Int64 { scheduler.now.nanoseconds / 1_000_000 }
 
-    func mark(_ mark: Mark) { marks[mark, default: 0] += 1 }
+    func mark(_ mark: CoverageMark) { marks[mark, default: 0] += 1 }
 
-    func say(_ text: @autoclosure () -> String) {
-        if narrates { print("[\(Double(milliseconds) / 1000)s] \(text())") }
+    func debug(_ text: @autoclosure () -> String) {
+        if isVerbose { print("[\(Double(milliseconds) / 1000)s] \(text())") }
     }
 
     func fail(_ reason: @autoclosure () -> String) {

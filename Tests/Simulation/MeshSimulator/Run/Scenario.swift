@@ -104,7 +104,7 @@ package struct Scenario: Sendable {
     }
 
     /// A syntax error. Lines are numbered from 1.
-    package struct Malformed: Error, CustomStringConvertible {
+    package struct ParseError: Error, CustomStringConvertible {
         let line: Int
         let reason: String
 
@@ -119,7 +119,7 @@ package struct Scenario: Sendable {
     package private(set) var servers = 2...2
     package private(set) var centres = 1...1
     /// The coverage marks that a run must reach in order to pass.
-    package private(set) var marks: [Mark] = []
+    package private(set) var marks: [CoverageMark] = []
     /// Sorted by time.
     package private(set) var steps: [Step] = []
     /// When all faults are healed and the mesh must start to converge.
@@ -127,7 +127,7 @@ package struct Scenario: Sendable {
     /// How often the steps are repeated on one mesh, with an audit after each round.
     package private(set) var rounds = 1
 
-    package init(name: String, text: String) throws(Malformed) {
+    package init(name: String, text: String) throws(ParseError) {
         self.name = name
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false)
             .enumerated()
@@ -135,33 +135,33 @@ package struct Scenario: Sendable {
             let code = line.prefix { $0 != "#" }
             let words = code.split(separator: " ").map(String.init)
             if words.isEmpty { continue }
-            guard try read(words, line: index + 1) else {
-                throw Malformed(line: index + 1, reason: "'\(code)' is not understood")
+            guard try parseLine(words, line: index + 1) else {
+                throw ParseError(line: index + 1, reason: "'\(code)' is not understood")
             }
         }
         steps.sort { $0.at < $1.at }
     }
 
-    private mutating func read(_ words: [String], line: Int) throws(Malformed) -> Bool {
+    private mutating func parseLine(_ words: [String], line: Int) throws(ParseError) -> Bool {
         switch words[0] {
         case "sites":
             guard words.count == 2 || (words.count == 4 && words[2] == "servers"),
-                let sites = Self.range(words[1], most: 200)
+                let sites = Self.parseRange(words[1], limit: 200)
             else { return false }
             self.sites = sites
             if words.count == 4 {
-                guard let servers = Self.range(words[3], most: 200) else { return false }
+                guard let servers = Self.parseRange(words[3], limit: 200) else { return false }
                 self.servers = servers
             }
         case "centres":
-            guard words.count == 2, let centres = Self.range(words[1], most: 4) else {
+            guard words.count == 2, let centres = Self.parseRange(words[1], limit: 4) else {
                 return false
             }
             self.centres = centres
         case "marks":
             for word in words.dropFirst() {
-                guard let mark = Mark(rawValue: word) else {
-                    throw Malformed(line: line, reason: "there is no mark '\(word)'")
+                guard let mark = CoverageMark(rawValue: word) else {
+                    throw ParseError(line: line, reason: "there is no mark '\(word)'")
                 }
                 marks.append(mark)
             }
@@ -171,11 +171,11 @@ package struct Scenario: Sendable {
             }
             rounds = count
         case "end":
-            guard words.count == 2, let time = Self.time(words[1]) else { return false }
+            guard words.count == 2, let time = Self.parseDuration(words[1]) else { return false }
             end = time
         case "at":
-            guard words.count >= 3, let time = Self.time(words[1]),
-                let action = Self.action(Array(words.dropFirst(2)))
+            guard words.count >= 3, let time = Self.parseDuration(words[1]),
+                let action = Self.parseAction(Array(words.dropFirst(2)))
             else { return false }
             steps.append(Step(at: time, action: action))
             end = max(end, time)
@@ -184,9 +184,11 @@ package struct Scenario: Sendable {
         return true
     }
 
-    private static func action(_ words: [String]) -> Action? {
+    private static func parseAction(_ words: [String]) -> Action? {
         let rest = Array(words.dropFirst())
-        if let action = requests(words[0], rest) ?? trustChange(words[0], rest) { return action }
+        if let action = parseRequests(words[0], rest) ?? parseTrustChange(words[0], rest) {
+            return action
+        }
         switch (words[0], rest.count) {
         case ("wan", 2):
             guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
@@ -219,20 +221,22 @@ package struct Scenario: Sendable {
             if rest[1] == "well" { return .disk(rest[0], nil) }
             return DiskFault(rawValue: rest[1]).map { .disk(rest[0], $0) }
         case ("visitors", 2):
-            return range(rest[1], most: 1000).map { .visitors(rest[0], count: $0.lowerBound) }
+            return parseRange(rest[1], limit: 1000).map { .visitors(rest[0], count: $0.lowerBound) }
         case ("rot", 2): return .rot(rest[0], CorruptionTarget(rest[1]))
         case ("rot", 1): return .rot(rest[0], .database)
         case ("scrub", 1): return .scrub(rest[0])
         case ("lie", 2): return Lie(rawValue: rest[1]).map { .lie(rest[0], $0) }
         case ("define", 3):
-            guard let way = Int(rest[2]), Apps.definitions.indices.contains(way) else { return nil }
+            guard let way = Int(rest[2]), ClientModel.definitions.indices.contains(way) else {
+                return nil
+            }
             return .define(rest[0], namespace: rest[1], way: way)
         case ("cable", 2):
             guard rest[0] == "out" || rest[0] == "in" else { return nil }
             return .cable(rest[1], isOut: rest[0] == "out")
         case ("block", 2): return .block(rest[0], rest[1], isBlocked: true)
         case ("unblock", 2): return .block(rest[0], rest[1], isBlocked: false)
-        case ("clock", 2): return time(rest[1]).map { .clock(rest[0], by: $0) }
+        case ("clock", 2): return parseDuration(rest[1]).map { .clock(rest[0], by: $0) }
         case ("sleep", 2):
             guard rest[1].hasSuffix("y"), let years = Int(rest[1].dropLast()) else { return nil }
             return .sleep(rest[0], years: min(max(years, 0), 100))
@@ -240,14 +244,16 @@ package struct Scenario: Sendable {
             return Expectation(Array(rest.dropFirst())).map { .expect(rest[0], $0) }
         case ("bandwidth", 1): return UInt32(rest[0]).flatMap { $0 > 0 ? .bandwidth(Int($0)) : nil }
         case ("loss", 1):
-            guard let part = Double(rest[0]), (0..<1).contains(part) else { return nil }
-            return .loss(part)
-        case ("mix", 1): return time(rest[0]).map { .mix($0) }
+            guard let probability = Double(rest[0]), (0..<1).contains(probability) else {
+                return nil
+            }
+            return .loss(probability)
+        case ("mix", 1): return parseDuration(rest[0]).map { .mix($0) }
         default: return nil
         }
     }
 
-    private static func trustChange(_ verb: String, _ rest: [String]) -> Action? {
+    private static func parseTrustChange(_ verb: String, _ rest: [String]) -> Action? {
         switch (verb, rest.count) {
         case ("revoke", 2): .revoke(rest[0], through: rest[1])
         case ("release", 2): .release(rest[0], through: rest[1])
@@ -262,7 +268,7 @@ package struct Scenario: Sendable {
     }
 
     /// Parses the actions of clients, which end in a number of requests.
-    private static func requests(_ verb: String, _ rest: [String]) -> Action? {
+    private static func parseRequests(_ verb: String, _ rest: [String]) -> Action? {
         guard let count = rest.last.flatMap({ Int($0) }), (1...1000).contains(count) else {
             return nil
         }
@@ -277,16 +283,16 @@ package struct Scenario: Sendable {
         }
     }
 
-    private static func range(_ text: String, most: Int) -> ClosedRange<Int>? {
+    private static func parseRange(_ text: String, limit: Int) -> ClosedRange<Int>? {
         let parts = text.split(separator: "-").compactMap { Int($0) }
         guard let low = parts.first, let high = parts.last, parts.count <= 2, low >= 1,
-            low <= high, high <= most
+            low <= high, high <= limit
         else { return nil }
         return low...high
     }
 
     /// Parses a duration such as `250ms`, `5s`, `2m`, `3h` or `-10y`.
-    static func time(_ text: String) -> Duration? {
+    static func parseDuration(_ text: String) -> Duration? {
         let units: [(String, Int64)] = [
             ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("y", 31_556_952_000),
         ]

@@ -39,7 +39,7 @@ final class Scheduler {
         while mayContinue() {
             guard let event = events.next(by: end) else { return advance(to: end) }
             advance(to: event.at)
-            event.act()
+            event.action()
         }
     }
 
@@ -64,7 +64,7 @@ final class Scheduler {
     func pick<Element>(_ choices: [Element]) -> Element { choices[draw(below: choices.count)] }
 
     /// Returns true with the given probability. Zero consumes no random number.
-    func chance(_ probability: Double) -> Bool {
+    func flip(_ probability: Double) -> Bool {
         probability > 0 && Double(draw() >> 11) / Double(1 << 53) < probability
     }
 

@@ -41,7 +41,7 @@ struct DirectoryWriter {
 
     func adopt(_ secret: SecretDocument, at node: SimulatedNode) {
         let old: DataDirectory.Identity = node.identity
-        guard let secrets = old.secrets.taking(secret, root: old.root) else { return }
+        guard let secrets = old.secrets.applying(secret, root: old.root) else { return }
         restart(node, as: old.with(secrets: secrets))
     }
 
@@ -52,7 +52,7 @@ struct DirectoryWriter {
 
     private func restart(_ node: SimulatedNode, as identity: DataDirectory.Identity) {
         node.identity = identity
-        log.say("\(node.name) has saved a new identity")
+        log.debug("\(node.name) has saved a new identity")
         later(at: node, after: Self.restartDelay) {
             servers.stop(node)
             servers.start(node)

@@ -44,7 +44,7 @@ final class ExpiryWorkers {
                 process: node.process, startedAt: now,
                 expirer: Expirer(store.writer) { [clock = scheduler.clock] in clock.now })
         let duty = ExpiryDuty(
-            of: store.reader, members: engine.membership.byNode, exchanges: engine.allExchanges,
+            of: store.reader, members: engine.membership.byNode, exchanges: engine.syncStates,
             uptime: now.since(worker.startedAt), now: now)
         do {
             while try worker.expirer.step(duty, write: { write($0, to: store) }) {}
@@ -58,7 +58,7 @@ final class ExpiryWorkers {
 
     private func write(_ tombstone: WriteRequest, to store: Store) -> StoreError? {
         let response: Servers.Response? = waitForStore { store.writer.write(tombstone, done: $0) }
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         if case .failure(let error)? = response { return error }
         log.mark(.expired)
         return nil

@@ -15,11 +15,11 @@ final class ServerProcess {
     var driver: EngineDriver
     var isStepping: Bool = false
     /// When the store will have finished its queue.
-    var storeFree: Instant
+    var storeIdleAt: Instant
     var stall = DiskStall()
     /// The clients' requests that have no response yet, by number.
     var calls: [Int: Servers.Call] = [:]
-    var ackWaiters: [Int: (Acknowledgements.Reached) -> Void] = [:]
+    var ackWaiters: [Int: (AckTracker.Status) -> Void] = [:]
     private var lastCall: Int = 0
 
     var store: Store { storage.store }
@@ -38,7 +38,7 @@ final class ServerProcess {
         settings.seeds = storage.store.reader.identity.seeds.compactMap { Address($0) }
         settings.tuning.rewriteInterval = .seconds(5)
         driver = runtime.makeDriver(settings, random: scheduler.draw)
-        storeFree = scheduler.now
+        storeIdleAt = scheduler.now
     }
 
     func nextCallNumber() -> Int {

@@ -25,7 +25,7 @@ final class Servers {
         /// A disk that only pretended to sync has lost its power.
         case lostSyncedWrites
         /// The server has sent this encoded replica acknowledgement.
-        case sentHolding([UInt8])
+        case sentAck([UInt8])
         case handoffDecided(HandOver)
     }
 
@@ -87,8 +87,8 @@ final class Servers {
         (node.server, self.saved[node.index]) = (server, nil)
         let now: Instant = scheduler.now
         node.firstRequestTime =
-            scheduler.chance(0.5) ? now : now.advanced(by: scheduler.jittered(.seconds(8), by: 0.9))
-        monitor.recordStart(of: node, generation: server.store.reader.author.life)
+            scheduler.flip(0.5) ? now : now.advanced(by: scheduler.jittered(.seconds(8), by: 0.9))
+        monitor.recordStart(of: node, generation: server.store.reader.author.generation)
         observer(.started, node)
         schedule(after: .milliseconds(scheduler.draw(below: 1000)), on: node) {
             self.observer(.consumersReconnect, node)
@@ -145,7 +145,7 @@ final class Servers {
             loseUnsyncedWrites(node)
         }
         network.closeLinks(of: node, reason: "goodbye")
-        log.say("\(node.name) was stopped")
+        log.debug("\(node.name) was stopped")
     }
 
     /// Ends the process at once. The machine keeps what the process had written.
@@ -155,7 +155,7 @@ final class Servers {
         endProcess(node)
         node.disk.thaw()
         network.closeLinks(of: node, reason: "reset")
-        log.say("\(node.name) was killed")
+        log.debug("\(node.name) was killed")
     }
 
     /// Cuts the power of a machine whose process is running.
@@ -286,10 +286,12 @@ final class Servers {
         while node.server === server, !node.isPaused, log.failure == nil,
             let input = server.mailbox.nextInput()
         {
-            monitor.record(storeAnswer: input, at: node)
+            monitor.record(storeResult: input, at: node)
             log.traceStep(node: node.index)
             server.driver.step(input, on: host)
-            if let fault = LivenessChecker.fault(of: node, after: input) { log.fail(fault) }
+            if let violation = LivenessChecker.violation(of: node, after: input) {
+                log.fail(violation)
+            }
             dispatch(server.mailbox.takeMail(), of: server, at: node)
         }
     }
@@ -303,7 +305,7 @@ final class Servers {
             log.fail("\(node.name) cannot \(operation): \(error)")
         }
         for (number, reached) in mail.acknowledgements {
-            log.say("\(node.name) acknowledges \(number) as on \(reached.holders.count) disks")
+            log.debug("\(node.name) acknowledges \(number) as on \(reached.holders.count) disks")
             server.ackWaiters.removeValue(forKey: number)?(reached)
         }
         if !mail.responses.isEmpty { respond(mail.responses, from: server, at: node) }
@@ -325,8 +327,8 @@ final class Servers {
         let factor: Int = node.disk.fault == .slow ? 100 : 1
         if factor > 1 { log.mark(.diskSlow) }
         let duration: Duration = .microseconds((200 + scheduler.draw(below: 2000)) * factor)
-        server.storeFree = max(scheduler.now, server.storeFree).advanced(by: duration)
-        schedule(after: server.storeFree.since(scheduler.now), on: node) {
+        server.storeIdleAt = max(scheduler.now, server.storeIdleAt).advanced(by: duration)
+        schedule(after: server.storeIdleAt.since(scheduler.now), on: node) {
             self.whenDiskResponds(at: node) {
                 work()
                 if let store = node.store { self.settle(store, at: node) }
@@ -351,7 +353,7 @@ final class Servers {
 
     /// Returns whether the process has survived the changes.
     private func noteChanges(of store: Store, at node: SimulatedNode) -> Bool {
-        store.writer.settle()
+        store.writer.waitUntilIdle()
         if endIfDiskFailed(node) { return false }
         monitor.recordCounters(of: store, at: node)
         observer(.storeChanged, node)
@@ -390,7 +392,7 @@ final class Servers {
                     }
                 }
             }
-            store.writer.settle()
+            store.writer.waitUntilIdle()
         }
         guard noteChanges(of: store, at: node) else { return }
         if calls.count > 2, store.reader.writtenCount == transactions + 2 { log.mark(.groupCommit) }
@@ -406,11 +408,11 @@ final class Servers {
         at node: SimulatedNode, thenPosting inputs: [Input] = []
     ) {
         let process: Int = node.process
-        let answered: [(Call, Response)] = responses.compactMap { number, response in
+        let completed: [(Call, Response)] = responses.compactMap { number, response in
             server.calls.removeValue(forKey: number).map { ($0, response) }
         }
         scheduler.schedule(after: .microseconds(100 + scheduler.draw(below: 3000))) {
-            for (call, response) in answered {
+            for (call, response) in completed {
                 if node.process == process {
                     call.responded(response)
                 } else {
@@ -424,7 +426,7 @@ final class Servers {
 
     func awaitReplicas(
         of dot: Dot, in scope: Scope, level: AckLevel, at node: SimulatedNode,
-        then waiter: @escaping (Acknowledgements.Reached) -> Void
+        then waiter: @escaping (AckTracker.Status) -> Void
     ) {
         schedule(after: .microseconds(scheduler.draw(below: 2000)), on: node) {
             guard let server = node.server else { return }

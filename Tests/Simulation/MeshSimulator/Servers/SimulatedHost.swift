@@ -16,8 +16,8 @@ struct SimulatedHost: NodeHost {
     func send(_ messages: [[UInt8]], on link: LinkID) {
         for bytes in messages {
             log.trace(bytes.prefix(64))
-            if bytes.first == Self.holdingTag {
-                observer(.sentHolding(Array(bytes.dropFirst())), node)
+            if bytes.first == Self.ackTag {
+                observer(.sentAck(Array(bytes.dropFirst())), node)
             }
             network.send(encoded: bytes, on: link, from: node)
         }
@@ -44,11 +44,11 @@ struct SimulatedHost: NodeHost {
 
     func report(_ event: RuntimeEvent) {
         switch event {
-        case .notice(let notice, _): log.say("\(node.name): \(notice)")
+        case .notice(let notice, _): log.debug("\(node.name): \(notice)")
         case .clockCorrected: log.mark(.clockCorrected)
         case .handOverDecided(let decision): observer(.handoffDecided(decision), node)
         }
     }
 
-    private static let holdingTag: UInt8? = LinkMessage.holding([]).encoded.first
+    private static let ackTag: UInt8? = LinkMessage.ack([]).encoded.first
 }

@@ -57,7 +57,8 @@ extension StoreError {
     var isDefiniteRefusal: Bool {
         switch self {
         case .preconditionFailed, .exists, .notGranted, .unknownNamespace, .revoked, .limit,
-            .idempotencyMismatch, .wrongMerge, .notFields, .unnamed, .amount, .counterFull, .floor,
+            .idempotencyMismatch, .wrongMerge, .notFields, .missingIdempotencyKey, .amount,
+            .counterFull, .floor,
             .fenced, .outcomeUnknown, .diskFull, .busy, .leaving:
             true
         default: false

@@ -19,9 +19,9 @@ package final class SiteSimulation {
         let index: Int
         let identity: DataDirectory.Identity
         var engine: Engine?
-        var links: [LinkID: Line] = [:]
+        var links: [LinkID: LinkEnd] = [:]
         var nextLink: UInt64 = 1
-        var known: [LogName: UInt64] = [:]
+        var frontiers: [LogName: UInt64] = [:]
         var sent = 0
         var sentBytes = 0
 
@@ -34,7 +34,7 @@ package final class SiteSimulation {
     }
 
     /// One end of a connection.
-    struct Line {
+    struct LinkEnd {
         let peer: Server
         let peerLink: LinkID
         var lastArrival: Instant
@@ -47,11 +47,11 @@ package final class SiteSimulation {
     private var random: SeededGenerator
     private(set) var servers: [Server] = []
     private var certificates: [[UInt8]: Certificate] = [:]
-    private var shown: [NodeID: [UInt8]] = [:]
+    private var encodedCertificates: [NodeID: [UInt8]] = [:]
     /// The probability that a packet is lost.
     package var loss = 0.0
     /// How often a commit has crossed a link, including duplicates.
-    package private(set) var commitsCarried = 0
+    package private(set) var commitDeliveries = 0
 
     /// Creates a site whose servers all start within the first second.
     package init(servers count: Int, seed: UInt64) {
@@ -60,24 +60,24 @@ package final class SiteSimulation {
         for index in 0..<count {
             let identity = trust.identity("n\(index)", site: "s", isCentral: false, seeds: [])
             certificates[identity.certificate.encoded] = identity.certificate
-            shown[identity.certificate.node] = identity.certificate.encoded
+            encodedCertificates[identity.certificate.node] = identity.certificate.encoded
             servers.append(Server(index: index, identity: identity))
         }
         for server in servers {
-            let pause = Duration.microseconds(Int(random.next() % 1_000_000))
-            schedule(after: pause) { self.start(server) }
+            let delay = Duration.microseconds(Int(random.next() % 1_000_000))
+            schedule(after: delay) { self.start(server) }
         }
     }
 
-    private func schedule(after pause: Duration, _ act: @escaping () -> Void) {
-        events.add(at: now.advanced(by: pause), act)
+    private func schedule(after delay: Duration, _ action: @escaping () -> Void) {
+        events.add(at: now.advanced(by: delay), action)
     }
 
     package func run(_ duration: Duration) {
         let end = now.advanced(by: duration)
         while let event = events.next(by: end) {
             now = event.at
-            event.act()
+            event.action()
         }
         now = end
     }
@@ -85,10 +85,10 @@ package final class SiteSimulation {
     /// Advances virtual time in steps of 100 ms until `condition` holds.
     ///
     /// - Returns: The elapsed time, or nil after the timeout.
-    package func run(atMost most: Duration, until holds: () -> Bool) -> Duration? {
+    package func run(atMost timeout: Duration, until condition: () -> Bool) -> Duration? {
         let begin = now
-        while !holds() {
-            guard now.since(begin) < most else { return nil }
+        while !condition() {
+            guard now.since(begin) < timeout else { return nil }
             run(.milliseconds(100))
         }
         return now.since(begin)
@@ -119,36 +119,36 @@ package final class SiteSimulation {
     package func kill(_ index: Int, silently: Bool) {
         let server = servers[index]
         server.engine = nil
-        let lines = server.links
+        let links = server.links
         server.links = [:]
         guard !silently else { return }
-        for id in lines.keys.sorted() {
-            if let line = lines[id] { drop(line, "reset") }
+        for id in links.keys.sorted() {
+            if let link = links[id] { drop(link, "reset") }
         }
     }
 
-    private func drop(_ line: Line, _ reason: String) {
+    private func drop(_ link: LinkEnd, _ reason: String) {
         schedule(after: latency()) {
-            guard line.peer.links.removeValue(forKey: line.peerLink) != nil else { return }
-            self.post(line.peer, .linkDown(line.peerLink, reason: .transport(reason)))
+            guard link.peer.links.removeValue(forKey: link.peerLink) != nil else { return }
+            self.post(link.peer, .linkDown(link.peerLink, reason: .transport(reason)))
         }
     }
 
     /// The number of servers that see exactly `others` live peers.
-    package func complete(_ others: Int) -> Int {
+    package func countSeeingPeers(_ others: Int) -> Int {
         servers.count { server in
             (server.engine?.membership.siteSize ?? 0) - 1 == others
         }
     }
 
     /// The number of running servers that consider a server unreachable.
-    package func aware(of index: Int) -> Int {
+    package func countDetectingFailure(of index: Int) -> Int {
         let node = servers[index].identity.certificate.node
         return servers.count { $0.engine?.membership.member(node)?.state == .away }
     }
 
     /// How often the running servers have declared a peer unreachable.
-    package var aways: UInt64 {
+    package var unreachableCount: UInt64 {
         servers.reduce(0) { $0 + ($1.engine?.counters[.memberAway] ?? 0) }
     }
 
@@ -158,13 +158,13 @@ package final class SiteSimulation {
     }
 
     /// The number of links of each running server.
-    package var degrees: [Int] { servers.filter { $0.engine != nil }.map(\.links.count) }
+    package var linkCounts: [Int] { servers.filter { $0.engine != nil }.map(\.links.count) }
 
     /// Signs a commit of one record, and passes it to the server's engine as a local write.
     package func write(_ index: Int, sequence: UInt64) throws {
         let server = servers[index]
         let mesh = server.identity.root.meshID
-        let author = Author(node: server.identity.certificate.node, life: Life(1))
+        let author = Author(node: server.identity.certificate.node, generation: WriterGeneration(1))
         let record = Record(
             kind: .put, stamp: HybridTime(sequence), key: try RecordKey("notes/\(sequence)"),
             context: .empty, contentType: "text/plain", body: [UInt8](repeating: 0x61, count: 100))
@@ -174,7 +174,7 @@ package final class SiteSimulation {
             author: author, first: sequence,
             previous: sequence == 1 ? .zero : Digest(server.identity.certificate.node.bytes),
             policy: .builtIn, key: server.identity.nodeKey, mesh: mesh)
-        server.known[LogName(scope: Self.scope, author: author)] = sequence
+        server.frontiers[LogName(scope: Self.scope, author: author)] = sequence
         let message = CommitsMessage(
             scope: Self.scope, author: author, after: sequence - 1, through: sequence,
             commits: [commit])
@@ -182,11 +182,11 @@ package final class SiteSimulation {
     }
 
     /// The number of running servers that have a server's log up to `sequence`.
-    package func informed(of index: Int, sequence: UInt64) -> Int {
+    package func replicaCount(of index: Int, sequence: UInt64) -> Int {
         let node = servers[index].identity.certificate.node
         return servers.count { server in
             server.engine != nil
-                && server.known.contains { $0.key.author.node == node && $0.value >= sequence }
+                && server.frontiers.contains { $0.key.author.node == node && $0.value >= sequence }
         }
     }
 
@@ -201,12 +201,12 @@ package final class SiteSimulation {
         switch effect {
         case .send(let id, let message): send(server, id, message: message)
         case .close(let id, let reason):
-            guard let line = server.links.removeValue(forKey: id) else { return }
-            drop(line, "\(reason)")
+            guard let link = server.links.removeValue(forKey: id) else { return }
+            drop(link, "\(reason)")
             post(server, .linkDown(id, reason: reason))
         case .dial(let address, _): dial(server, address)
         case .datagram(let address, let bytes):
-            count(server, bytes.count + 42)
+            recordSend(server, bytes.count + 42)
             guard let target = resolve(address), !isLost() else { return }
             schedule(after: latency()) {
                 self.post(target, .datagram(bytes, from: "h\(server.index)"))
@@ -218,9 +218,10 @@ package final class SiteSimulation {
         case .store(.saveCertificate(let id, let bytes)):
             post(server, .certificate(id, certificates[bytes]))
         case .store(.findCertificates(let id, let node)):
-            post(server, .certificatesFound(id, shown[node].map { [$0] } ?? []))
+            post(server, .certificatesFound(id, encodedCertificates[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
-        case .store, .setWriteTimer, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
+        case .store, .setWriteTimer, .correctClock, .note, .adopt, .enrol, .handedOver,
+            .saveKeyHolder,
             .fleetApplied,
             .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded,
             .readyToStop, .moveShares:
@@ -231,25 +232,25 @@ package final class SiteSimulation {
     private func ingest(_ server: Server, _ id: LinkID, ticket: IngestTicket) {
         let message = ticket.message
         let log = LogName(scope: message.scope, author: message.author)
-        let frontier = server.known[log] ?? 0
+        let frontier = server.frontiers[log] ?? 0
         var outcome = IngestOutcome()
         outcome.frontier = max(frontier, message.through)
         outcome.authorSite = "s"
-        commitsCarried += 1
+        commitDeliveries += 1
         if message.through <= frontier {
             outcome.isDuplicate = true
         } else if message.after > frontier {
             outcome.hasGap = true
         } else {
             outcome.hasAdvanced = true
-            server.known[log] = message.through
+            server.frontiers[log] = message.through
         }
         post(server, .ingested(id, ticket, outcome))
     }
 
     // MARK: Network
 
-    private func count(_ server: Server, _ bytes: Int) {
+    private func recordSend(_ server: Server, _ bytes: Int) {
         server.sent += 1
         server.sentBytes += bytes
     }
@@ -268,7 +269,7 @@ package final class SiteSimulation {
     }
 
     private func beacon(_ server: Server) {
-        count(server, 120 + 42)
+        recordSend(server, 120 + 42)
         let incarnation = server.engine?.membership.presence.version.incarnation ?? 0
         let node = server.identity.certificate.node
         for target in servers where target !== server && !isLost() {
@@ -293,18 +294,18 @@ package final class SiteSimulation {
                     server, .dialFailed(address: address, DialFailure(.unreachable, "refused")))
             }
             let ends = [self.open(server), self.open(target)]
-            for (index, (mine, theirs)) in [(server, target), (target, server)].enumerated() {
-                mine.links[ends[index]] = Line(
-                    peer: theirs, peerLink: ends[1 - index], lastArrival: self.now)
+            for (index, (local, remote)) in [(server, target), (target, server)].enumerated() {
+                local.links[ends[index]] = LinkEnd(
+                    peer: remote, peerLink: ends[1 - index], lastArrival: self.now)
             }
-            for (index, (mine, theirs)) in [(server, target), (target, server)].enumerated() {
+            for (index, (local, remote)) in [(server, target), (target, server)].enumerated() {
                 let origin = LinkOrigin(
-                    remote: theirs.address.description, dialled: index == 0 ? address : nil,
+                    remote: remote.address.description, dialled: index == 0 ? address : nil,
                     isLocal: true,
-                    host: "h\(theirs.index)", datagramKey: SimulatedTrust.bytes(&self.random))
+                    host: "h\(remote.index)", datagramKey: SimulatedTrust.bytes(&self.random))
                 let peer = LinkMachine.Peer(
-                    certificate: theirs.identity.certificate, version: "0", salt: Salt([0]))
-                self.post(mine, .linkUp(ends[index], peer, origin))
+                    certificate: remote.identity.certificate, version: "0", salt: Salt([0]))
+                self.post(local, .linkUp(ends[index], peer, origin))
             }
         }
     }
@@ -315,21 +316,21 @@ package final class SiteSimulation {
     }
 
     private func send(_ server: Server, _ id: LinkID, message: LinkMessage) {
-        guard var line = server.links[id] else { return }
+        guard var link = server.links[id] else { return }
         let bytes = message.encoded
-        count(server, bytes.count + 18 + 66)
-        var pause = latency()
+        recordSend(server, bytes.count + 18 + 66)
+        var delay = latency()
         // TCP doubles its retransmission timeout (RFC 6298), starting from Linux's minimum.
-        var again = Duration.milliseconds(200)
-        while isLost(), again < .seconds(60) {
-            pause += again
-            again *= 2
+        var backoff = Duration.milliseconds(200)
+        while isLost(), backoff < .seconds(60) {
+            delay += backoff
+            backoff *= 2
         }
-        line.lastArrival = max(
-            now.advanced(by: pause), line.lastArrival.advanced(by: .nanoseconds(1)))
-        server.links[id] = line
-        let (peer, peerLink) = (line.peer, line.peerLink)
-        events.add(at: line.lastArrival) {
+        link.lastArrival = max(
+            now.advanced(by: delay), link.lastArrival.advanced(by: .nanoseconds(1)))
+        server.links[id] = link
+        let (peer, peerLink) = (link.peer, link.peerLink)
+        events.add(at: link.lastArrival) {
             if peer.links[peerLink] != nil { self.post(peer, .message(peerLink, bytes)) }
         }
     }

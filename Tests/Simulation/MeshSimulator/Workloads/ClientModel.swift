@@ -12,7 +12,7 @@ internal import MeshTrust
 ///
 /// A client reads all values of a key and then writes it. The oracle learns only what the client
 /// saw.
-final class Apps {
+final class ClientModel {
     /// The namespaces that the centre creates at the start.
     static let namespaces: [String: NamespacePolicy] = [
         "notes": NamespacePolicy(audience: .all, writers: .any, merge: .register),
@@ -22,13 +22,13 @@ final class Apps {
         "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
         "cards": NamespacePolicy(audience: .all, writers: .any, merge: .fields),
         CounterClients.namespace: NamespacePolicy(audience: .site, writers: .any, merge: .counter),
-        HoldClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .register),
+        TTLClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .register),
         ReceiptClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .log),
     ]
 
     /// The namespaces that their own clients check instead of the oracle.
     static let checkedElsewhere: Set<String> = [
-        CounterClients.namespace, HoldClients.namespace, ReceiptClients.namespace,
+        CounterClients.namespace, TTLClients.namespace, ReceiptClients.namespace,
     ]
 
     /// The scope that every server writes.
@@ -47,7 +47,7 @@ final class Apps {
         /// The cells that each write of the request changes. Each field of an object is a cell.
         let parts: [[Part]]
         /// Whether the request may be retried at another server of the site.
-        let isForNeighbours: Bool
+        let allowsFailover: Bool
         let hasCondition: Bool
 
         struct Part {
@@ -65,7 +65,7 @@ final class Apps {
     /// The n-th adds 2ⁿ, so the value reveals which of them were applied.
     var increments: [Oracle.Cell: [Oracle.WriteID]] = [:]
     /// Describes the latest request for verbose output.
-    private(set) var narrated = ""
+    private(set) var summary = ""
 
     init(history: History) { self.history = history }
 
@@ -74,14 +74,14 @@ final class Apps {
     }
 
     /// Reads every value in a store, except those of system namespaces.
-    func everything(_ store: Store) throws -> [Oracle.Cell: [Oracle.WriteID]] {
+    func readAll(_ store: Store) throws -> [Oracle.Cell: [Oracle.WriteID]] {
         var all: [Oracle.Cell: [Oracle.WriteID]] = [:]
         for scope in try store.reader.scopes() where !scope.namespace.hasPrefix("_") {
             var after: RecordKey?
             while true {
                 let page = try store.reader.states(scope, after: after, limit: 200)
                 for state in page {
-                    for (cell, values) in shown(state, of: state.key, in: scope)
+                    for (cell, values) in visibleWrites(state, of: state.key, in: scope)
                     where !values.isEmpty {
                         all[cell] = values
                     }
@@ -104,10 +104,10 @@ final class Apps {
         let isCentral = node.identity.certificate.ticket.isCentral
         if policy.writers == .central, !isCentral { return nil }
         let scope = policy.scope(of: namespace, site: node.site)
-        narrated = ""
+        summary = ""
         switch policy.merge {
-        case .counter: return try increment(node, store, scope: scope, random: &random)
-        case .fields: return try change(node, store, scope: scope, random: &random)
+        case .counter: return try counterRequest(node, store, scope: scope, random: &random)
+        case .fields: return try objectRequest(node, store, scope: scope, random: &random)
         case .register, .log: break
         }
         let count = random.next() % 6 == 0 ? 1 + Int(random.next() % 20) : 1
@@ -115,16 +115,16 @@ final class Apps {
         var writes: [Write] = []
         var parts: [[Prepared.Part]] = []
         for _ in 0..<count {
-            let (key, kind) = try choose(policy.merge, &random)
+            let (key, kind) = try chooseWrite(policy.merge, &random)
             let state = try store.reader.get(key, in: scope)
             let isFirst = shown[key] == nil
             let cell = Self.cell(scope, key)
-            let seen = shown[key] ?? self.shown(state, of: key, in: scope)[cell] ?? []
+            let seen = shown[key] ?? self.visibleWrites(state, of: key, in: scope)[cell] ?? []
             if policy.merge == .log, !isFirst || state != nil { continue }
             // Deleting a missing key would write nothing.
             if kind == .delete, seen.isEmpty { continue }
             if isFirst { history.observe(cell, shows: seen, at: node) }
-            narrated += "\(node.name) writes \(kind) of \(cell), having seen \(seen); "
+            summary += "\(node.name) writes \(kind) of \(cell), having seen \(seen); "
             let id = history.oracle.write(
                 cell, policy.merge == .log ? .log : .register, isDeletion: kind == .delete,
                 saw: seen, on: node.index)
@@ -136,34 +136,34 @@ final class Apps {
             parts.append([Prepared.Part(cell: cell, id: id)])
         }
         guard !writes.isEmpty else { return nil }
-        let isNamed = random.next() % 3 == 0
-        return prepare(writes, parts, in: scope, isNamed: isNamed)
+        let isIdempotent = random.next() % 3 == 0
+        return prepare(writes, parts, in: scope, isIdempotent: isIdempotent)
     }
 
     func prepare(
-        _ writes: [Write], _ parts: [[Prepared.Part]], in scope: Scope, isNamed: Bool,
-        isForNeighbours: Bool = true
+        _ writes: [Write], _ parts: [[Prepared.Part]], in scope: Scope, isIdempotent: Bool,
+        allowsFailover: Bool = true
     ) -> Prepared {
         var request = WriteRequest(scope: scope, writes: writes)
-        if isNamed {
+        if isIdempotent {
             keyCount += 1
             let ids = parts.flatMap { $0.map(\.id) }
             request.idempotency = ("n\(keyCount)", Blake2b.hash(Array("\(ids)".utf8)))
         }
         return Prepared(
-            request: request, parts: parts, isForNeighbours: isForNeighbours,
+            request: request, parts: parts, allowsFailover: allowsFailover,
             hasCondition: writes.contains { $0.condition != .none })
     }
 
-    func named(_ prepared: Prepared) -> Prepared {
+    func withIdempotencyKey(_ prepared: Prepared) -> Prepared {
         prepare(
             prepared.request.first.writes, prepared.parts, in: prepared.request.scope,
-            isNamed: true, isForNeighbours: prepared.isForNeighbours)
+            isIdempotent: true, allowsFailover: prepared.allowsFailover)
     }
 
-    func narrate(_ words: String) { narrated += words }
+    func addToSummary(_ text: String) { summary += text }
 
-    private func choose(
+    private func chooseWrite(
         _ merge: MergeKind, _ random: inout SeededGenerator
     ) throws -> (RecordKey, Record.Kind) {
         // A log accepts each key only once. Registers use few keys, to provoke conflicts.

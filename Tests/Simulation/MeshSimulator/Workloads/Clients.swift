@@ -18,19 +18,20 @@ final class Clients {
     private let network: SimulatedNetwork
     private let servers: Servers
     private let history: History
-    private let apps: Apps
+    private let model: ClientModel
     private let acks: AckChecker
-    private let slowPath: SlowPath
+    private let delayer: RequestDelayer
     /// The dots under which a second server has applied a retried write.
     private var duplicates: [Scope: Set<Dot>] = [:]
 
     init(
         scheduler: Scheduler, log: RunLog, fleet: Fleet, network: SimulatedNetwork,
-        servers: Servers, history: History, apps: Apps, acks: AckChecker, slowPath: SlowPath
+        servers: Servers, history: History, model: ClientModel, acks: AckChecker,
+        delayer: RequestDelayer
     ) {
         (self.scheduler, self.log, self.fleet, self.network) = (scheduler, log, fleet, network)
-        (self.servers, self.history, self.apps) = (servers, history, apps)
-        (self.acks, self.slowPath) = (acks, slowPath)
+        (self.servers, self.history, self.model) = (servers, history, model)
+        (self.acks, self.delayer) = (acks, delayer)
     }
 
     // MARK: First attempts
@@ -40,7 +41,7 @@ final class Clients {
         guard let store = node.store else { return }
         do {
             let calls: [Servers.Call] = try namespaces.compactMap { namespace in
-                try apps.request(node, store, namespace: namespace, random: &scheduler.random)
+                try model.request(node, store, namespace: namespace, random: &scheduler.random)
                     .map { call(for: $0, at: node) }
             }
             servers.submit(calls, to: node)
@@ -52,7 +53,7 @@ final class Clients {
         guard let store = node.store, !node.isCorrupt else { return }
         do {
             let key = try RecordKey("k/\(scheduler.draw(below: 6))")
-            let state: KeyState? = try store.reader.get(key, in: Apps.notes)
+            let state: KeyState? = try store.reader.get(key, in: ClientModel.notes)
             let holdsValue: Bool = state?.versions.contains { $0.record.kind == .put } ?? false
             var write = Write(.put, key, body: Array("never".utf8))
             var before: [Write] = []
@@ -62,7 +63,7 @@ final class Clients {
             case (2, _): write.condition = .matches(["another"])
             default: write.condition = holdsValue ? .holdsNone : .holdsValue
             }
-            let request = WriteRequest(scope: Apps.notes, writes: before + [write])
+            let request = WriteRequest(scope: ClientModel.notes, writes: before + [write])
             servers.write(request, at: node) { [log] response in
                 switch response {
                 case .success: log.fail("\(node.name) wrote '\(key)' on \(write.condition)")
@@ -73,8 +74,8 @@ final class Clients {
         } catch { servers.storeFailed(at: node, with: error) }
     }
 
-    private func call(for prepared: Apps.Prepared, at node: SimulatedNode) -> Servers.Call {
-        log.say("\(apps.narrated) as \(prepared.ids)")
+    private func call(for prepared: ClientModel.Prepared, at node: SimulatedNode) -> Servers.Call {
+        log.debug("\(model.summary) as \(prepared.ids)")
         return Servers.Call(request: prepared.request) { [self] response in
             switch response {
             case .success(let receipts): acknowledged(prepared, with: receipts, by: node)
@@ -88,14 +89,14 @@ final class Clients {
     }
 
     private func acknowledged(
-        _ prepared: Apps.Prepared, with receipts: [Receipt], by node: SimulatedNode
+        _ prepared: ClientModel.Prepared, with receipts: [Receipt], by node: SimulatedNode
     ) {
         for id in prepared.ids { history.oracle.acknowledge(id) }
         sometimesAwaitReplicas(of: prepared, receipts: receipts, at: node)
         if prepared.request.idempotency != nil {
             history.record(History.Retriable(prepared: prepared, receipts: receipts), at: node)
         }
-        if network.conditions.cutSites.contains(node.site) { log.mark(.wroteWhileCut) }
+        if network.conditions.partitionedSites.contains(node.site) { log.mark(.wroteWhileCut) }
         if prepared.parts.count > 1 { log.mark(.batch) }
         if prepared.hasCondition { log.mark(.conditionHeld) }
         if node.isClone, fleet.nodes.count(where: { $0.id == node.id && $0.isUp }) > 1 {
@@ -105,7 +106,7 @@ final class Clients {
 
     /// One client in four wants its write on a neighbour's or a central server's disk too.
     private func sometimesAwaitReplicas(
-        of prepared: Apps.Prepared, receipts: [Receipt], at node: SimulatedNode
+        of prepared: ClientModel.Prepared, receipts: [Receipt], at node: SimulatedNode
     ) {
         guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
@@ -147,26 +148,26 @@ final class Clients {
         guard let other = fleet.neighbour(of: node), let store = other.store else { return }
         do {
             guard
-                let request = try apps.request(
+                let request = try model.request(
                     other, store, namespace: namespace, random: &scheduler.random)
             else { return }
-            let prepared: Apps.Prepared = apps.named(request)
+            let prepared: ClientModel.Prepared = model.withIdempotencyKey(request)
             servers.submit([call(for: prepared, at: other)], to: other)
-            slowPath.send(to: node) { self.resend(prepared, to: node) }
+            delayer.send(to: node) { self.resend(prepared, to: node) }
         } catch { servers.storeFailed(at: other, with: error) }
     }
 
     /// Sends a request to a second server, which may or may not know that the first has applied it.
     private func resend(
-        _ prepared: Apps.Prepared, to node: SimulatedNode, firstReceipts: [Receipt] = []
+        _ prepared: ClientModel.Prepared, to node: SimulatedNode, firstReceipts: [Receipt] = []
     ) {
-        guard prepared.isForNeighbours, prepared.request.idempotency != nil, let store = node.store
+        guard prepared.allowsFailover, prepared.request.idempotency != nil, let store = node.store
         else { return }
         let scope: Scope = prepared.request.scope
         let shown: Shown
         do {
             shown = try zip(prepared.parts, prepared.request.first.writes).map { parts, write in
-                let cells = apps.shown(
+                let cells = model.visibleWrites(
                     try store.reader.get(write.key, in: scope), of: write.key, in: scope)
                 return parts.map { (id: $0.id, saw: cells[$0.cell] ?? []) }
             }
@@ -180,7 +181,7 @@ final class Clients {
             guard case .success(let receipts) = response else { return }
             log.mark(.retriedElsewhere)
             let dots: [String] = receipts.map { $0.dot?.description ?? "-" }
-            log.say("\(node.name) is asked for \(prepared.ids) again: \(dots)")
+            log.debug("\(node.name) is asked for \(prepared.ids) again: \(dots)")
             let firstDots = Set<Dot>(firstReceipts.compactMap(\.dot))
             for (parts, receipt) in zip(shown, receipts) {
                 guard let dot = receipt.dot else { continue }
@@ -198,14 +199,14 @@ final class Clients {
                     }
                     if isDuplicate {
                         log.mark(.takenTwice)
-                        history.oracle.again(id, saw: saw, on: node.index, site: site)
+                        history.oracle.recordRetry(id, saw: saw, on: node.index, site: site)
                     }
                     history.oracle.acknowledge(id, on: node.index)
                 }
             }
         } died: { [history] in
             for (id, saw) in shown.joined() {
-                history.oracle.again(id, saw: saw, on: node.index, site: site)
+                history.oracle.recordRetry(id, saw: saw, on: node.index, site: site)
             }
         }
     }

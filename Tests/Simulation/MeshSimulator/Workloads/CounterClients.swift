@@ -20,7 +20,7 @@ struct CounterClients {
     let fleet: Fleet
     let servers: Servers
     let history: History
-    let slowPath: SlowPath
+    let delayer: RequestDelayer
 
     /// Subtracts from the bounded counter or, one time in four, adds to it.
     func sell(at node: SimulatedNode) {
@@ -43,7 +43,7 @@ struct CounterClients {
             scope: StockAudit.scope(of: site),
             writes: [Write(.increment(amount, hasFloor: true), key)],
             idempotency: (name, Blake2b.hash(Array(name.utf8))))
-        let id: StockLedger.ID = Increment.name(of: RequestName.name(of: name), at: 0)
+        let id: StockLedger.ID = Increment.id(of: RequestInfo.id(of: name), at: 0)
         history.stock.ledgers[site, default: StockLedger()].request(id, amount: amount)
         servers.write(request, at: node) { response in
             switch response {
@@ -90,33 +90,33 @@ struct CounterClients {
             if case .failure(.floor) = response { isRefused = true }
             check()
         }
-        if scheduler.chance(0.5) { return sendFirstAttempt() }
-        slowPath.send(to: other, sendFirstAttempt)
+        if scheduler.flip(0.5) { return sendFirstAttempt() }
+        delayer.send(to: other, sendFirstAttempt)
     }
 
     /// Adds one to the busy counter. One request in six also reaches a neighbour, at once or late.
-    func rush(at node: SimulatedNode) {
+    func incrementBusyCounter(at node: SimulatedNode) {
         do {
             guard let policy = try node.store?.reader.policies.current(of: Self.namespace) else {
                 return
             }
             let write = Write(.increment(1), try RecordKey(Self.busyKey))
             let request: WriteRequest = request(write, named: "rush", under: policy, at: node)
-            history.rush.recordRequest(1, at: node.site)
+            history.busyCounter.recordRequest(1, at: node.site)
             var isAcknowledged: Bool = false
             let send = { (server: SimulatedNode) in
                 servers.write(request, at: server) { response in
                     guard case .success = response, !isAcknowledged else { return }
                     isAcknowledged = true
-                    history.rush.recordResponse(1, at: node.site, isApplied: true)
+                    history.busyCounter.recordResponse(1, at: node.site, isApplied: true)
                 }
             }
             send(node)
             guard scheduler.draw(below: 6) == 0, let other = fleet.neighbour(of: node) else {
                 return
             }
-            if scheduler.chance(0.5) { return send(other) }
-            slowPath.send(to: other) { send(other) }
+            if scheduler.flip(0.5) { return send(other) }
+            delayer.send(to: other) { send(other) }
         } catch { servers.storeFailed(at: node, with: error) }
     }
 
@@ -140,7 +140,7 @@ struct CounterClients {
         }
         for node in nodes where reconcilesRetries(at: node.site) {
             guard let value = try Self.value(of: Self.busyKey, at: node),
-                let violation = history.rush.check(value, at: node.site)
+                let violation = history.busyCounter.check(value, at: node.site)
             else { continue }
             return "\(node.name), '\(Self.busyKey)': \(violation)"
         }
@@ -149,7 +149,7 @@ struct CounterClients {
 
     /// The acknowledged increments of the busy counter, and how many of them `check` ignores.
     var increments: (total: Int, exempt: Int) {
-        let totals: [String: Int] = history.rush.totals
+        let totals: [String: Int] = history.busyCounter.totals
         let exempt: [String: Int] = totals.filter { !reconcilesRetries(at: $0.key) }
         return (totals.values.reduce(0, +), exempt.values.reduce(0, +))
     }

@@ -15,22 +15,22 @@ final class MeshOperator {
     private let fleet: Fleet
     private let servers: Servers
     private let history: History
-    private let apps: Apps
+    private let model: ClientModel
     /// The policies that `define` has given each namespace. More than one is a conflict.
     private var definitions: [String: Set<NamespacePolicy>] = [:]
 
     init(
         scheduler: Scheduler, log: RunLog, trust: SimulatedTrust, fleet: Fleet, servers: Servers,
-        history: History, apps: Apps
+        history: History, model: ClientModel
     ) {
         (self.scheduler, self.log, self.trust, self.fleet) = (scheduler, log, trust, fleet)
-        (self.servers, self.history, self.apps) = (servers, history, apps)
+        (self.servers, self.history, self.model) = (servers, history, model)
     }
 
     // MARK: Namespaces
 
     func createNamespaces() throws {
-        for (name, policy) in Apps.namespaces.sorted(by: { $0.key < $1.key }) {
+        for (name, policy) in ClientModel.namespaces.sorted(by: { $0.key < $1.key }) {
             servers.write(
                 try request(defining: name, as: policy, at: fleet.centre), at: fleet.centre)
         }
@@ -54,7 +54,7 @@ final class MeshOperator {
 
     /// Signs the policies again whose only record was corrupted or lost with the centre's disk.
     func signLostPolicies() {
-        var policies: [String: NamespacePolicy] = Apps.namespaces
+        var policies: [String: NamespacePolicy] = ClientModel.namespaces
         for (name, known) in definitions { policies[name] = known.count == 1 ? known.first : nil }
         for (name, policy) in policies.sorted(by: { $0.key < $1.key }) {
             define(name, as: policy, at: fleet.centre)
@@ -91,7 +91,7 @@ final class MeshOperator {
         let evidence = witness.readStore(reportingTo: log) { store in
             (
                 try store.writer.revocations.planCutoffs(of: node.id, before: nil),
-                try apps.everything(store)
+                try model.readAll(store)
             )
         }
         guard let (logs, shown) = evidence else {
@@ -102,7 +102,7 @@ final class MeshOperator {
                 self.revoke(node, through: witness, tries: tries - 1)
             }
         }
-        let revocations = trust.revocations(of: node.identity.certificate, cuts: logs.map(\.cut))
+        let revocations = trust.revocations(of: node.identity.certificate, cutoffs: logs.map(\.cut))
         for revocation in revocations { fleet.record(revocation) }
         history.recordRevocation(of: node)
         history.oracle.revoke(fleet.disks(of: node), witness: shown)

@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// Delays requests on their way to a server, so that they arrive after their retries.
-final class SlowPath {
+final class RequestDelayer {
     /// Requests that are still on their way at this time are lost, so that the mesh can converge.
     var deadline = Instant(nanoseconds: 0)
     private let scheduler: Scheduler

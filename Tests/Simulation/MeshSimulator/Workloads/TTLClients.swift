@@ -9,7 +9,7 @@ internal import MeshStore
 ///
 /// Nothing is exempt, so a scenario must not lose such a key with a disk, and must end with enough
 /// time for the last one to expire.
-final class HoldClients {
+final class TTLClients {
     static let namespace: String = "holds"
     private static let ttlSeconds: UInt32 = 5
     private static let keyCount: Int = 4

@@ -59,7 +59,7 @@ struct TrustOperator {
 
     func approve(_ waiting: SimulatedNode, at node: SimulatedNode) {
         guard let store = node.store,
-            node.engine?.waitingBoxes(scheduler.now).contains(where: {
+            node.engine?.unapprovedServers(scheduler.now).contains(where: {
                 $0.certificate.node == waiting.id
             }) == true
         else { return log.fail("\(node.name) does not list \(waiting.name) as waiting") }
@@ -72,7 +72,7 @@ struct TrustOperator {
     /// Restarts a server with a storage key, which it must escrow with its peers.
     func encrypt(_ node: SimulatedNode) {
         servers.stop(node)
-        node.storageKey = StorageSeal(SimulatedTrust.bytes(&scheduler.random))
+        node.storageKey = StorageCipher(SimulatedTrust.bytes(&scheduler.random))
         servers.start(node)
     }
 }

@@ -8,13 +8,13 @@ struct Workload {
     let fleet: Fleet
     let clients: Clients
     let counters: CounterClients
-    let holds: HoldClients
+    let ttlClients: TTLClients
     let receipts: ReceiptClients
 
     func write(to namespace: String, at node: SimulatedNode) {
         switch namespace {
         case CounterClients.namespace: counters.sell(at: node)
-        case HoldClients.namespace: holds.write(at: node)
+        case TTLClients.namespace: ttlClients.write(at: node)
         case ReceiptClients.namespace: receipts.write(at: node)
         default: clients.write(to: [namespace], at: node)
         }
@@ -22,7 +22,8 @@ struct Workload {
 
     /// Runs the counter, TTL and receipt checks on a converged mesh. Returns a violation, or nil.
     func check(at nodes: [SimulatedNode]) throws -> String? {
-        try counters.check(at: nodes) ?? holds.check(at: nodes) ?? receipts.check(at: fleet.centre)
+        try counters.check(at: nodes) ?? ttlClients.check(at: nodes)
+            ?? receipts.check(at: fleet.centre)
     }
 
     /// Sends a random request to a random server about every 400 ms.

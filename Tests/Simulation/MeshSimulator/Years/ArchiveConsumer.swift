@@ -15,7 +15,7 @@ struct ArchiveConsumer {
     private(set) var mirror: RetentionOracle.View = [:]
     /// How often it had to receive a whole scope again.
     private(set) var resets = 0
-    var narrates = false
+    var isVerbose = false
 
     private var connection: (node: Int, process: Int, feed: PagedFeed)?
     /// The archived entries, which an erasure selects by key, timestamp and sequence number.
@@ -43,7 +43,7 @@ struct ArchiveConsumer {
                 continue
             }
             for item in page.items {
-                if narrates { print("the consumer receives \(Self.describe(item))") }
+                if isVerbose { print("the consumer receives \(Self.describe(item))") }
                 apply(item, mesh: store.reader.identity.root.meshID)
             }
             let (position, changes) = feed.takeProgress()
@@ -57,7 +57,7 @@ struct ArchiveConsumer {
     }
 
     private func connect(to store: Store) throws -> PagedFeed {
-        if narrates { print("the consumer connects with cursor \(cursor ?? "none")") }
+        if isVerbose { print("the consumer connects with cursor \(cursor ?? "none")") }
         var subscription = FeedSubscription()
         subscription.wantsErasures = true
         subscription.cursor = cursor.flatMap(PagedCursor.init)
@@ -69,7 +69,7 @@ struct ArchiveConsumer {
             subscription.scopes[scope] = restored
         }
         return try PagedFeed(
-            store.reader, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isOfMesh }))
+            store.reader, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isBuiltIn }))
     }
 
     private static func describe(_ item: FeedItem) -> String {
@@ -83,15 +83,16 @@ struct ArchiveConsumer {
         let scope = item.scope.description
         switch item.kind {
         case .change(let key, let entry?, _, _) where entry.merge == .log:
-            archive[Apps.cell(item.scope, key), default: []].append(Apps.number(entry.record.body))
-            entries[Apps.number(entry.record.body)] = entry
+            archive[ClientModel.cell(item.scope, key), default: []].append(
+                ClientModel.writeID(entry.record.body))
+            entries[ClientModel.writeID(entry.record.body)] = entry
         case .change(let key, _, let state, _):
-            let (cell, values) = (Apps.cell(item.scope, key), ShopClients.values(of: state))
+            let (cell, values) = (ClientModel.cell(item.scope, key), ShopClients.values(of: state))
             mirror[cell] = values.isEmpty ? nil : values
             stale.remove(cell)
         case .removal(let key, .erased):
-            archive[Apps.cell(item.scope, key)] = nil
-            mirror[Apps.cell(item.scope, key)] = nil
+            archive[ClientModel.cell(item.scope, key)] = nil
+            mirror[ClientModel.cell(item.scope, key)] = nil
         case .erasure(let erasure):
             let set = ErasureSet([erasure], of: item.scope, mesh: mesh)
             for (cell, ids) in archive where cell.scope == scope {

@@ -47,20 +47,24 @@ struct FaultCalendar {
         let period = options.retentionDays
         random = SeededGenerator(seed: seed)
         days = period / 2..<options.days - period
-        let long = min(365, options.days / 3)
-        try place([(0, .cutWAN), (period + 2 + draw(period / 2), .healWAN)], isExclusive: true)
-        try place([(0, .depart), (long, .comeBack)])
-        let overlap = 1 + draw(long)
-        try place([(0, .addCentre), (overlap, .revokeCentre), (overlap + 1, .retireCentre)])
+        let longGap = min(365, options.days / 3)
+        try schedule([(0, .cutWAN), (period + 2 + draw(period / 2), .healWAN)], isExclusive: true)
+        try schedule([(0, .depart), (longGap, .comeBack)])
+        let overlap = 1 + draw(longGap)
+        try schedule([(0, .addCentre), (overlap, .revokeCentre), (overlap + 1, .retireCentre)])
         for (number, atCentre) in [false, true, false].enumerated() {
-            let age = number == 2 ? 1 + draw(period) : long + draw(period)
-            try place([(0, .takeImages(number)), (age, .restoreImage(number, atCentre: atCentre))])
+            let age = number == 2 ? 1 + draw(period) : longGap + draw(period)
+            try schedule([
+                (0, .takeImages(number)), (age, .restoreImage(number, atCentre: atCentre)),
+            ])
         }
         for (atCentre, isAhead) in [(true, true), (true, false), (false, true), (false, false)] {
             let event = Event.breakClock(atCentre: atCentre, isAhead: isAhead)
-            try place([(0, event), (2 + draw(period / 5), .fixClock)], isExclusive: true)
+            try schedule([(0, event), (2 + draw(period / 5), .fixClock)], isExclusive: true)
         }
-        for event in [Event.dropNamespace, .eraseOrder, .eraseCustomer] { try place([(0, event)]) }
+        for event in [Event.dropNamespace, .eraseOrder, .eraseCustomer] {
+            try schedule([(0, event)])
+        }
         events = events.filter { !options.omitted.contains($0.value.fault) }
     }
 
@@ -69,7 +73,9 @@ struct FaultCalendar {
     /// Schedules the steps from a random day on which none collides with another event.
     ///
     /// - Parameter isExclusive: Whether to reserve the days between the steps too.
-    private mutating func place(_ steps: [(offset: Int, event: Event)], isExclusive: Bool = false)
+    private mutating func schedule(
+        _ steps: [(offset: Int, event: Event)], isExclusive: Bool = false
+    )
         throws
     {
         let length = steps.last?.offset ?? 0

@@ -16,33 +16,33 @@ final class ShopChain {
     static let shops = ["s1", "s2"]
     private static let firstMorning: UInt64 = 1_700_000_000_000
     private static let day: UInt64 = 86_400_000
-    private static let beatMilliseconds = Int(Pulse.millisecondsMax) * 9 / 10
+    private static let beatMilliseconds = Int(ClockJumpDetector.millisecondsMax) * 9 / 10
 
     let cluster: Cluster
     let firstCentre: SimulatedNode
     let secondCentre: SimulatedNode
     /// The server that goes offline for a long time.
-    let absentee: SimulatedNode
+    let absentServer: SimulatedNode
     /// The one server whose clock is wrong, and by how many milliseconds it is ahead.
     var wrongClock: (node: SimulatedNode, offset: Int64)?
     /// The true time at which the present day began.
     private(set) var morning = firstMorning
     private var morningInstant = Instant(nanoseconds: 0)
 
-    init(seed: UInt64, lineageLives: Int) {
+    init(seed: UInt64, lineageLengthMax: Int) {
         let cluster = Cluster(seed: seed)
         func add(_ name: String, site: String) -> SimulatedNode {
             let identity = cluster.trust.identity(
                 name, site: site, isCentral: site == "centre",
                 seeds: site == "centre" ? [] : ["h0:7374", "h1:7374"])
             let node = cluster.fleet.add(name, identity, wall: Int64(Self.firstMorning))
-            node.lineageLives = lineageLives
+            node.lineageLengthMax = lineageLengthMax
             return node
         }
         firstCentre = add("centre-1", site: "centre")
         secondCentre = add("centre-2", site: "centre")
         _ = add("s1-1", site: "s1")
-        absentee = add("s1-2", site: "s1")
+        absentServer = add("s1-2", site: "s1")
         _ = add("s2-1", site: "s2")
         self.cluster = cluster
     }
@@ -108,7 +108,7 @@ final class ShopChain {
             guard let store = node.store else { continue }
             let start = node.clock.wall
             for elapsed in stride(from: 0, to: morning - evening, by: Self.beatMilliseconds) {
-                store.beat(at: start + elapsed)
+                store.heartbeat(at: start + elapsed)
             }
         }
         setClocks()
@@ -154,7 +154,7 @@ final class ShopChain {
     func digestsAgree() throws -> Bool {
         let nodes = connected
         let roots = try nodes.map { node in
-            try store(of: node).reader.consult { index in
+            try store(of: node).reader.readDigests { index in
                 Dictionary(
                     uniqueKeysWithValues: try index.scopes().map {
                         ($0, try index.trie(of: $0).root)

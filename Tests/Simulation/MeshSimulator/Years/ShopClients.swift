@@ -45,14 +45,14 @@ final class ShopClients {
 
     static func values(of state: KeyState?) -> [RetentionOracle.WriteID] {
         (state?.versions ?? []).filter { $0.record.kind == .put }.map {
-            Apps.number($0.record.body)
+            ClientModel.writeID($0.record.body)
         }
     }
 
     // MARK: Writing
 
     /// Writes the initial data: three customers that never change, an offer and other customers.
-    func open(at node: SimulatedNode) throws {
+    func writeInitialData(at node: SimulatedNode) throws {
         try write(
             .value, (0..<3).map { "founder/\(node.name)/\($0)" }, in: Self.customers, at: node)
         try write(.value, ["offer/\(node.name)"], in: Self.offers, at: node)
@@ -159,7 +159,7 @@ final class ShopClients {
     func view(at node: SimulatedNode) throws -> RetentionOracle.View {
         let store = try chain.store(of: node)
         var view: RetentionOracle.View = [:]
-        for scope in try store.reader.scopes() where !scope.isOfMesh {
+        for scope in try store.reader.scopes() where !scope.isBuiltIn {
             let name = scope.description
             for state in try store.reader.states(scope, after: nil, limit: .max) {
                 let values = Self.values(of: state)
@@ -181,9 +181,9 @@ final class ShopClients {
     }
 
     /// Prefixes an error from `body` with the name of the server or consumer that caused it.
-    static func attribute(to culprit: String, _ body: () throws -> Void) throws {
+    static func attribute(to source: String, _ body: () throws -> Void) throws {
         do { try body() } catch let failed as RunFailure { throw failed } catch {
-            throw RunFailure(reason: "\(culprit): \(error)")
+            throw RunFailure(reason: "\(source): \(error)")
         }
     }
 }

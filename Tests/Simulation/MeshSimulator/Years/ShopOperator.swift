@@ -41,11 +41,11 @@ struct ShopOperator {
     mutating func perform(_ event: FaultCalendar.Event) throws {
         switch event {
         case .depart:
-            try tradeUnplugged(at: chain.absentee) { try chain.switchOff(chain.absentee) }
-        case .comeBack: cluster.servers.start(chain.absentee)
-        case .cutWAN: cluster.network.conditions.cutSites = [pick(ShopChain.shops)]
+            try writeUnplugged(at: chain.absentServer) { try chain.switchOff(chain.absentServer) }
+        case .comeBack: cluster.servers.start(chain.absentServer)
+        case .cutWAN: cluster.network.conditions.partitionedSites = [pick(ShopChain.shops)]
         case .healWAN:
-            cluster.network.conditions.cutSites = []
+            cluster.network.conditions.partitionedSites = []
             cluster.network.deliverHeldSegments()
         case .takeImages(let number):
             for node in cluster.fleet.members {
@@ -61,7 +61,7 @@ struct ShopOperator {
         case .breakClock(let atCentre, let isAhead):
             let offset = Self.year * pick(isAhead ? [20, 100] : [-1, -50])
             chain.wrongClock = (pickServer(atCentre: atCentre), offset)
-            cluster.log.say(
+            cluster.log.debug(
                 "the clock of \(chain.wrongClock?.node.name ?? "") is off by \(offset) ms")
             chain.setClocks()
         case .fixClock:
@@ -95,7 +95,7 @@ struct ShopOperator {
     }
 
     /// Has a shop's server take writes that no other server sees for now.
-    private func tradeUnplugged(at node: SimulatedNode, then: () throws -> Void = {}) throws {
+    private func writeUnplugged(at node: SimulatedNode, then: () throws -> Void = {}) throws {
         cluster.network.unplug(node)
         try clients.takeOrders(at: node)
         for _ in 0..<3 { try clients.updateCustomers(at: node) }
@@ -106,14 +106,14 @@ struct ShopOperator {
     }
 
     private func restore(_ image: Image, at node: SimulatedNode) throws {
-        cluster.log.say("\(node.name) is restored from an image")
+        cluster.log.debug("\(node.name) is restored from an image")
         try chain.reboot(node) { node.disk.restore(image.disk) }
         clients.oracle.restore(image.known)
         if node.site == "centre" {
             // The retention period restarts for the records that the centre receives again.
             clients.oracle.postponeDeadlines(days: retentionDays)
         } else {
-            try tradeUnplugged(at: node)
+            try writeUnplugged(at: node)
         }
     }
 
@@ -130,16 +130,16 @@ struct ShopOperator {
             .reader.list(scope, prefix: Array(prefix.utf8), after: nil, limit: .max)
         guard !states.isEmpty else { throw RunFailure(reason: "\(scope) is empty") }
         let state = pick(states)
-        cluster.log.say("\(state.key) of \(scope) is erased")
-        let misdated = try chain.store(of: centre).writer.purges.misdatedPlaces(in: scope)
+        cluster.log.debug("\(state.key) of \(scope) is erased")
+        let misdated = try chain.store(of: centre).writer.purges.misdatedDots(in: scope)
         let erasure = try cluster.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
-            places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] } + misdated))
+            context: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] } + misdated))
         let write = Write(
             .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
         try chain.write(WriteRequest(scope: Erasure.scope(for: scope), writes: [write]), at: centre)
         clients.oracle.erase(
-            Apps.cell(scope, state.key), at: centre.index, readers: chain.readers(of: scope))
+            ClientModel.cell(scope, state.key), at: centre.index, readers: chain.readers(of: scope))
     }
 
     /// In half of the runs the revocation is backdated, which invalidates the latest purges.
@@ -147,12 +147,12 @@ struct ShopOperator {
         let (victim, witness) = (chain.firstCentre, chain.secondCentre)
         let days = min(retentionDays / 3, 10)
         let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
-        let cuts = try chain.store(of: witness).writer.revocations.planCutoffs(
+        let cutoffs = try chain.store(of: witness).writer.revocations.planCutoffs(
             of: victim.id, before: since
         ).map(\.cut)
             .filter { $0.through > 0 }
         for revocation in cluster.trust.revocations(
-            of: victim.identity.certificate, cuts: cuts, most: 1000)
+            of: victim.identity.certificate, cutoffs: cutoffs, cutoffsMax: 1000)
         {
             cluster.fleet.record(revocation)
             cluster.servers.importRevocation(revocation, at: witness)

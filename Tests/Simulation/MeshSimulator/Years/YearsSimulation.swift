@@ -23,9 +23,9 @@ package final class YearsSimulation {
         /// Faults to leave out. The others stay on their days.
         package var omitted: Set<Fault> = []
         /// Whether to print the faults.
-        package var narrates = false
+        package var isVerbose = false
         /// The days on which to print what the servers do.
-        package var narratedDays: Set<Int> = []
+        package var verboseDays: Set<Int> = []
         /// Whether the report has the files of each year.
         package var keepsFiles = false
 
@@ -81,8 +81,8 @@ package final class YearsSimulation {
         var random = SeededGenerator(seed: seed)
         calendar = try FaultCalendar(options, seed: random.next())
         // A short run reaches summaries of writer generations only if each covers few generations.
-        let lineageLives = min(RuleLimits.lineageLives, options.days / 20)
-        chain = ShopChain(seed: random.next(), lineageLives: lineageLives)
+        let lineageLengthMax = min(RuleLimits.lineageLengthMax, options.days / 20)
+        chain = ShopChain(seed: random.next(), lineageLengthMax: lineageLengthMax)
         clients = ShopClients(chain, options, seed: random.next())
         shopOperator = ShopOperator(
             chain, clients, retentionDays: options.retentionDays, seed: random.next())
@@ -92,8 +92,8 @@ package final class YearsSimulation {
     private func run() -> Report {
         defer { chain.cluster.tearDown() }
         do {
-            try open()
-            for day in 1...options.days { try live(day) }
+            try setUp()
+            for day in 1...options.days { try runDay(day) }
             let view = try converge()
             let values = view.filter { $0.key.scope == ShopClients.customers.description }
             report.counts[.tombstonesLeft] =
@@ -109,28 +109,30 @@ package final class YearsSimulation {
         return report
     }
 
-    private func open() throws {
+    private func setUp() throws {
         for node in chain.cluster.fleet.nodes where node !== chain.secondCentre {
             chain.cluster.servers.start(node)
         }
         try shopOperator.createNamespaces()
         try converge()
-        for node in chain.running where node.site != "centre" { try clients.open(at: node) }
+        for node in chain.running where node.site != "centre" {
+            try clients.writeInitialData(at: node)
+        }
     }
 
-    private func live(_ day: Int) throws {
-        chain.cluster.log.narrates = options.narratedDays.contains(day)
-        consumer.narrates = chain.cluster.log.narrates
+    private func runDay(_ day: Int) throws {
+        chain.cluster.log.isVerbose = options.verboseDays.contains(day)
+        consumer.isVerbose = chain.cluster.log.isVerbose
         clients.oracle.today = day
         chain.beginDay(day, wereSuspended: options.suspends)
         if let event = calendar.events[day] {
-            if options.narrates { print("day \(day): \(event)") }
+            if options.isVerbose { print("day \(day): \(event)") }
             try perform(event)
         }
         let running = chain.running
         try chain.reboot(running[day % running.count])
         try chain.runUntilLinked()
-        try trade()
+        try writeDailyLoad()
         try work(for: .milliseconds(200))
         try work(for: .milliseconds(200))
         if chain.wrongClock != nil {
@@ -152,11 +154,11 @@ package final class YearsSimulation {
         case .cutWAN, .depart: try chain.run(for: .seconds(60))
         // An erasure takes effect in the background.
         case .eraseOrder, .eraseCustomer: try converge()
-        default: try converge(isWatched: true)
+        default: try converge(auditsEachStep: true)
         }
     }
 
-    private func trade() throws {
+    private func writeDailyLoad() throws {
         let servers = chain.running.filter { $0.site != "centre" }
         for shop in ShopChain.shops {
             try clients.takeOrders(at: pick(servers.filter { $0.site == shop }))
@@ -203,7 +205,7 @@ package final class YearsSimulation {
     /// - Parameter auditsEachStep: Whether to check for stale records before convergence too.
     /// - Returns: What the centre shows.
     @discardableResult
-    private func converge(isWatched: Bool = false) throws -> RetentionOracle.View {
+    private func converge(auditsEachStep: Bool = false) throws -> RetentionOracle.View {
         let start = chain.cluster.scheduler.now
         repeat {
             let elapsed = chain.cluster.scheduler.now.since(start)
@@ -212,7 +214,7 @@ package final class YearsSimulation {
                 throw RunFailure(reason: "digests differ: \(difference.prefix(1500))")
             }
             try chain.run(for: max(.milliseconds(200), elapsed / 4))
-            if isWatched { try auditEach() }
+            if auditsEachStep { try auditEach() }
             try work(for: .zero)
         } while try !chain.digestsAgree()
         let connected = chain.connected.map(\.index)
@@ -223,7 +225,7 @@ package final class YearsSimulation {
             if node === chain.centre { centreView = view }
         }
         // A consumer that is ahead of a restored server waits for a while before it resets.
-        consumerTime += ScopeFollower.patienceWhenEmpty
+        consumerTime += ScopeFollower.timeoutWhenEmpty
         try consume()
         try ShopClients.attribute(to: "the consumer") {
             try clients.oracle.check(

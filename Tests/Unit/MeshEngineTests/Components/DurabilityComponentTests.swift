@@ -21,24 +21,25 @@ import Testing
         let neighbour = f.link()
         let target = hasUplink ? f.link(site: "hq") : neighbour
         let message = try f.mesh.message(f.own)
-        var acknowledger = Acknowledger(own: f.own, mesh: Bench.mesh)
+        var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh)
         acknowledger.committed(message)
-        let want = Acknowledgements.Want(
+        let want = AckTracker.PendingWrite(
             number: 1, log: message.log, through: 1, level: .central,
-            until: f.now.advanced(by: .seconds(5)))
+            deadline: f.now.advanced(by: .seconds(5)))
         acknowledger.wait(for: want, links: f.links, now: f.now, &f.out)
         let sent = f.effects().sent
-        let request = WantMessage(message.log, through: 1, hasUplink ? .receiver : .centre)
-        #expect(sent.map(\.id) == [target.id] && sent.map(\.message) == [.want(request.encoded)])
+        let request = AckRequest(message.log, through: 1, hasUplink ? .receiver : .centre)
+        #expect(
+            sent.map(\.id) == [target.id] && sent.map(\.message) == [.ackRequest(request.encoded)])
     }
 
     @Test(arguments: [false, true])
     func `acknowledge a commit once it is stored, unless draining`(isDraining: Bool) throws {
         let link = f.link()
         let message = try f.mesh.message(link.certificate)
-        var witness = ReplicaWitness(identity: f.membership.identity)
+        var witness = AckResponder(identity: f.membership.identity)
         try witness.receive(
-            request: WantMessage(message.log, through: 1, .receiver).encoded, on: link,
+            request: AckRequest(message.log, through: 1, .receiver).encoded, on: link,
             isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership,
             &f.out)
         #expect(f.messages(to: link).isEmpty)
@@ -56,7 +57,7 @@ import Testing
         var delivery = DeliveryTracker()
         delivery.extend(log, to: 3, own: f.own, now: f.now)
         let confirmed = delivery.receive(
-            [log: 3], on: sender, seen: HeardLogs(limit: 1), links: f.links, isLargeSite: false,
+            [log: 3], on: sender, seen: SeenLogs(limit: 1), links: f.links, isLargeSite: false,
             &f.out)
         #expect(confirmed == (site == "hq" ? [log] : []))
         #expect(f.messages(to: neighbour) == (site == "hq" ? [.delivered([log: 3])] : []))

@@ -19,17 +19,17 @@ final class Fixture {
     let tuning: EngineTuning = EngineTuning()
     var links: LinkTable
     var membership: Membership
-    var entropy: SeededGenerator = SeededGenerator(seed: 1)
+    var random: SeededGenerator = SeededGenerator(seed: 1)
     var out: Output = Output()
     var now: Instant = Instant(nanoseconds: 0)
     private var lastLink: UInt64 = 0
 
     init() throws {
         mesh = try TestMesh()
-        own = mesh.identity("own", key: Bench.key).certificate
+        own = mesh.identity("own", key: EngineHarness.key).certificate
         links = LinkTable(own: own, limits: EngineLimits())
         let identity = Membership.Identity(
-            key: Bench.key, mesh: Bench.mesh, site: "s1", isCentral: false)
+            key: EngineHarness.key, mesh: EngineHarness.mesh, site: "s1", isCentral: false)
         membership = Membership(
             identity, incarnation: Incarnation(1), port: 7374, seed: 1, now: now)
     }

@@ -63,11 +63,11 @@ import Testing
         var clock = ClockMonitor()
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
         _ = f.link(site: "hq")
-        for (seconds, standing) in [(29, ClockStanding.unchecked), (30, .unconfirmed)] {
+        for (seconds, status) in [(29, ClockStatus.unchecked), (30, .unconfirmed)] {
             let now = f.now.advanced(by: .seconds(seconds))
             clock.evaluate(
                 links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
-            #expect(clock.reading(now: now)?.standing == standing)
+            #expect(clock.reading(now: now)?.status == status)
         }
     }
 
@@ -75,11 +75,11 @@ import Testing
         var check = SelfCheck(tuning: f.tuning)
         check.host.diskCondition = .stalled
         let plan = DialPlan(
-            own: f.own.node, seeds: [], tuning: DialPlan.Tuning(), entropy: f.entropy, now: f.now)
+            own: f.own.node, seeds: [], tuning: DialPlan.Tuning(), entropy: f.random, now: f.now)
         let content = check.content(
             unsent: nil, centre: .unknown, clock: HostClock(), plan: plan, links: f.links,
             membership: f.membership, now: f.now)
-        #expect(check.isReportDue && content.troubles == [.diskStalled] && !content.isWhole)
+        #expect(check.isReportDue && content.healthCodes == [.diskStalled] && !content.isComplete)
     }
 
     @Test func `flood an authentic report once, and a forged one never`() throws {
@@ -98,7 +98,7 @@ import Testing
         #expect(throws: PeerFault.forgery(.reports)) {
             try receive(signedFor: TestMesh.bytes(1, 2))
         }
-        #expect(try receive(signedFor: Bench.mesh) == [other.id])
-        #expect(try receive(signedFor: Bench.mesh) == [])
+        #expect(try receive(signedFor: EngineHarness.mesh) == [other.id])
+        #expect(try receive(signedFor: EngineHarness.mesh) == [])
     }
 }

@@ -42,7 +42,7 @@ import Testing
         var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         func check() -> UInt64? {
             keepAlive.check(
-                link, membership: &f.membership, entropy: &f.entropy, now: f.now, &f.out)
+                link, membership: &f.membership, random: &f.random, now: f.now, &f.out)
         }
         keepAlive.add(link, now: f.now)
         f.advance(.seconds(1))
@@ -50,14 +50,14 @@ import Testing
         if answers {
             keepAlive.receive(pong: ping, on: link, membership: &f.membership, now: f.now, &f.out)
         }
-        f.advance(f.tuning.nearPatience + .seconds(1))
+        f.advance(f.tuning.sameSiteTimeout + .seconds(1))
         _ = check()
         #expect(f.effects().closed == (answers ? [] : [link.id]))
     }
 
     private func dialler() -> Dialler {
         let plan = DialPlan(
-            own: f.own.node, seeds: [], tuning: DialPlan.Tuning(), entropy: f.entropy, now: f.now)
+            own: f.own.node, seeds: [], tuning: DialPlan.Tuning(), entropy: f.random, now: f.now)
         return Dialler(
             own: f.own, plan: plan, seeds: SeedSelection(configured: [], proven: []),
             limits: EngineLimits(), tuning: f.tuning)
@@ -72,7 +72,8 @@ import Testing
         dialler.restore(centre.node, at: address, now: f.now)
         f.advance(.seconds(5))
         dialler.dial(
-            Dialler.WANPolicy(isRelieved: isRelieved), links: f.links, membership: f.membership,
+            Dialler.WANPolicy(reliesOnGateway: isRelieved), links: f.links,
+            membership: f.membership,
             isRevoked: { _ in false }, now: f.now, &f.out)
         #expect(f.effects().dialled == (isRelieved ? [] : [address]))
     }
@@ -92,12 +93,12 @@ import Testing
     @Test func `tell the neighbours of a saturated uplink every two seconds`() {
         let (neighbour, _) = (f.link(), f.link(site: "hq"))
         var gateway = GatewayRole()
-        let told = (0..<3).map { _ in
+        let notified = (0..<3).map { _ in
             gateway.uplinkSaturated(links: f.links, now: f.now, &f.out)
             f.advance(.seconds(1))
             return f.effects().sent.map(\.id)
         }
-        #expect(told == [[neighbour.id], [], [neighbour.id]])
+        #expect(notified == [[neighbour.id], [], [neighbour.id]])
     }
 
     @Test(arguments: [false, true])

@@ -44,7 +44,7 @@ import Testing
         broadcast.add(link.id)
         broadcast.receive(have: message.log, through: 1, on: link.id, now: f.now, &f.out)
         if arrives { broadcast.markSeen(message, &f.out) }
-        f.advance(f.tuning.promisePatience)
+        f.advance(f.tuning.graftTimeout)
         _ = broadcast.graftIfOverdue(link.id, now: f.now, &f.out)
         #expect(f.messages(to: link) == (arrives ? [] : [.graft]))
     }
@@ -73,7 +73,7 @@ import Testing
     @Test mutating func `takes no proof from a round that was invalidated`() {
         let link = f.link(dialled: true)
         var equal = SyncSession.Outcome()
-        equal.isInStep = true
+        equal.isInSync = true
         rounds.add(link, now: f.now)
         rounds.begin(
             on: link, answering: nil, skipping: [], comparesCounters: false, links: f.links,
@@ -87,7 +87,7 @@ import Testing
     @Test mutating func `refuses a turn from the responder`() {
         let link = f.link(dialled: true)
         rounds.add(link, now: f.now)
-        #expect(throws: PeerFault.violation(.turnUnasked, .syncRefused)) {
+        #expect(throws: PeerFault.violation(.unsolicitedTurn, .syncRefused)) {
             try rounds.receive(turn: SyncTurn().encoded, on: link, &f.out)
         }
     }
@@ -125,7 +125,7 @@ import Testing
         try receiver.receive(commits: message.encoded, on: link, now: f.now, &f.out)
         let ticket = try #require(f.effects().ingested.first)
         var outcome = IngestOutcome()
-        outcome.waits = .revocation
+        outcome.waitsFor = .revocation
         _ = receiver.settle(
             ticket, outcome: outcome, on: link.id, credentials: &credentials, now: f.now, &f.out)
         _ = receiver.resume(after: .policy, &f.out)
@@ -164,12 +164,12 @@ import Testing
         let message = try f.mesh.message(f.own)
         replicator.committed(message, links: f.links, isLargeSite: false, &f.out)
         #expect(f.effects().sent.map(\.id) == [neighbour.id])
-        #expect(replicator.progress[absent.node]?.since == 1)
+        #expect(replicator.progress[absent.node]?.missedUnlinked == 1)
     }
 
     @Test func `limit a peer's open requests for counter rights`() throws {
         var limits = EngineLimits()
-        limits.rightsWanted = 1
+        limits.rightsRequests = 1
         var broker = RightsBroker(own: f.own, limits: limits)
         let link = f.link()
         let request = RightsMessage(Scope("prices@site/s1")!, try RecordKey("k"), amount: 3).encoded

@@ -18,7 +18,7 @@ import Testing
     @Test func `expel a revoked peer, and reject its next connection`() {
         let link = f.link()
         let revocation = Revocation(
-            of: link.node, created: 1, reason: "", cuts: [], key: f.mesh.revoke,
+            of: link.node, created: 1, reason: "", cutoffs: [], key: f.mesh.revoke,
             mesh: f.mesh.root.meshID)
         var roster = Roster(own: f.own, limits: EngineLimits())
         #expect(!roster.rejectIfRevoked(link.id, peer: link.certificate, &f.out))
@@ -36,7 +36,7 @@ import Testing
             roster.rejectIfTicketUsed(LinkID(1), peer: $0, &f.out)
         }
         #expect(rejected == [false, true])
-        #expect(roster.doubles.map(\.second) == [second])
+        #expect(roster.reusedTickets.map(\.second) == [second])
     }
 
     @Test func `list an unapproved server, and close its connection after the timeout`() {
@@ -46,8 +46,8 @@ import Testing
             LinkID(1), peer: peer, origin: f.origin(), now: f.now, &f.out)
         enrolment.closeExpired(now: f.now, &f.out)
         #expect(f.effects().closed.isEmpty)
-        #expect(enrolment.waitingRoom.waiting(f.now).map(\.certificate) == [peer])
-        f.advance(f.tuning.callMax + .seconds(1))
+        #expect(enrolment.approvals.waiting(f.now).map(\.certificate) == [peer])
+        f.advance(f.tuning.enrolmentTimeout + .seconds(1))
         enrolment.closeExpired(now: f.now, &f.out)
         #expect(f.effects().closed == [LinkID(1)])
     }
@@ -68,6 +68,6 @@ import Testing
         escrow.unlock(link.node, host: "h", now: f.now)
         for _ in 0..<2 { escrow.found(key, for: link, now: f.now, &f.out) }
         #expect(
-            f.messages(to: link) == [.noKey(.operatorsWord), .key(key), .noKey(.operatorsWord)])
+            f.messages(to: link) == [.noKey(.needsApproval), .key(key), .noKey(.needsApproval)])
     }
 }

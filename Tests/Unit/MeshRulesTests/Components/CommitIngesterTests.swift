@@ -9,139 +9,143 @@ import Testing
 
 @testable import MeshRules
 
-private let scope: Scope = RulesBench.registers
+private let scope: Scope = RulesFixture.registers
 
 /// A *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
 @Suite struct `The commit ingester` {
     @Test func `advances the frontier once for a run that arrives twice`() throws {
-        var bench = try RulesBench()
-        let run: CommitsMessage = bench.neighbour.message(scope, [try bench.neighbour.record("a")])
-        #expect(try bench.ingest(run).frontier == 1)
-        #expect(try bench.ingest(run).isDuplicate)
-        #expect(bench.work.counts.ingested == 1)
+        var fixture = try RulesFixture()
+        let run: CommitsMessage = fixture.neighbour.message(
+            scope, [try fixture.neighbour.record("a")])
+        #expect(try fixture.ingest(run).frontier == 1)
+        #expect(try fixture.ingest(run).isDuplicate)
+        #expect(fixture.work.counts.ingested == 1)
     }
 
     @Test func `stores nothing of a run beyond a gap`() throws {
-        var bench = try RulesBench()
-        let run = bench.neighbour.message(scope, [try bench.neighbour.record("a")], first: 3)
-        #expect(try bench.ingest(run).hasGap)
-        #expect(bench.work.takeChanges().isEmpty)
+        var fixture = try RulesFixture()
+        let run = fixture.neighbour.message(scope, [try fixture.neighbour.record("a")], first: 3)
+        #expect(try fixture.ingest(run).hasGap)
+        #expect(fixture.work.takeChanges().isEmpty)
     }
 
     @Test func `changes nothing for a commit with a wrong signature`() throws {
-        var bench = try RulesBench()
-        let run: CommitsMessage = bench.neighbour.message(
-            scope, [try bench.neighbour.record("a")], key: bench.copy.identity.nodeKey)
-        #expect(try bench.ingest(run).refusal == .badSignature)
-        #expect(bench.work.takeChanges().isEmpty)
+        var fixture = try RulesFixture()
+        let run: CommitsMessage = fixture.neighbour.message(
+            scope, [try fixture.neighbour.record("a")], key: fixture.copy.identity.nodeKey)
+        #expect(try fixture.ingest(run).refusal == .badSignature)
+        #expect(fixture.work.takeChanges().isEmpty)
     }
 
     @Test func `keeps only the header of a commit whose context is unknown`() throws {
-        var bench = try RulesBench()
-        let record: Record = try bench.neighbour.record("a", seen: [bench.copy.dot(9)])
-        let outcome: IngestOutcome = try bench.ingest(bench.neighbour.message(scope, [record]))
+        var fixture = try RulesFixture()
+        let record: Record = try fixture.neighbour.record("a", seen: [fixture.copy.dot(9)])
+        let outcome: IngestOutcome = try fixture.ingest(fixture.neighbour.message(scope, [record]))
         #expect(
-            outcome.waits == .place(LogName(scope: scope, author: bench.copy.author), sequence: 9))
+            outcome.waitsFor
+                == .record(LogName(scope: scope, author: fixture.copy.author), sequence: 9))
         #expect(outcome.provenTo == 1)
-        #expect(try bench.values("a").isEmpty)
+        #expect(try fixture.values("a").isEmpty)
     }
 
     @Test func `keeps concurrent versions as siblings`() throws {
-        var bench = try RulesBench()
-        try bench.append("a", "own")
-        try bench.ingest(bench.neighbour.message(scope, [try bench.neighbour.record("a", "other")]))
-        #expect(try bench.values("a") == ["other", "own"])
+        var fixture = try RulesFixture()
+        try fixture.append("a", "own")
+        try fixture.ingest(
+            fixture.neighbour.message(scope, [try fixture.neighbour.record("a", "other")]))
+        #expect(try fixture.values("a") == ["other", "own"])
     }
 
     @Test func `responds to a fill of a superseded record with its successor`() throws {
-        var bench = try RulesBench()
-        let peer: PeerWriter = bench.neighbour
+        var fixture = try RulesFixture()
+        let peer: PeerWriter = fixture.neighbour
         let commit: Commit = peer.commit(scope, [try peer.record("a", "old")])
-        try bench.ingest(peer.run([commit]))
-        try bench.write(WriteRequest(scope: scope, writes: [try RulesBench.put("a", "new")]))
-        let successor: StreamRequest = .dots(scope, bench.copy.author, SyncPart.entries([1]))
-        #expect(try bench.ingest(peer.fill([commit])).evidence == [successor])
+        try fixture.ingest(peer.run([commit]))
+        try fixture.write(WriteRequest(scope: scope, writes: [try RulesFixture.put("a", "new")]))
+        let successor: StreamRequest = .dots(scope, fixture.copy.author, SyncPart.entries([1]))
+        #expect(try fixture.ingest(peer.fill([commit])).evidence == [successor])
     }
 
     @Test func `ends a generation of which a peer holds more than its author`() throws {
-        var bench = try RulesBench()
-        try bench.ingest(bench.copy.message(scope, [try bench.copy.record("a")]))
-        #expect(bench.writer.author.current.life == RulesBench.spareLife)
+        var fixture = try RulesFixture()
+        try fixture.ingest(fixture.copy.message(scope, [try fixture.copy.record("a")]))
+        #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
     }
 
     @Test(arguments: [true, false])
     func `rewrites its own record if a clone's successor does not chain to it`(isChained: Bool)
         throws
     {
-        var bench = try RulesBench()
-        try bench.append("a", "own")
-        let last: Digest = try #require(bench.sign().last).header.id(in: bench.context.mesh)
-        try bench.ingest(
-            bench.copy.message(
-                scope, [try bench.copy.record("a", "copy")], first: 2,
+        var fixture = try RulesFixture()
+        try fixture.append("a", "own")
+        let last: Digest = try #require(fixture.sign().last).header.id(in: fixture.context.mesh)
+        try fixture.ingest(
+            fixture.copy.message(
+                scope, [try fixture.copy.record("a", "copy")], first: 2,
                 previous: isChained ? last : nil))
-        let rescued: [Dot] = bench.followUps.takeRewrites().map(\.origin)
-        #expect(rescued == (isChained ? [] : [bench.copy.dot(1)]))
+        let rescued: [Dot] = fixture.followUps.takeRewrites().map(\.origin)
+        #expect(rescued == (isChained ? [] : [fixture.copy.dot(1)]))
     }
 }
 
 @Suite struct `The fork resolver` {
     @Test(arguments: [[0, 1], [1, 0]])
     func `keeps the lower hash and holds the loser for its author`(order: [Int]) throws {
-        var bench = try RulesBench()
-        let branches = try bench.fork(by: bench.neighbour)
-        try bench.ingest(bench.neighbour.run([branches[order[0]].commit]))
-        let outcome = try bench.ingest(bench.neighbour.fill([branches[order[1]].commit]))
+        var fixture = try RulesFixture()
+        let branches = try fixture.fork(by: fixture.neighbour)
+        try fixture.ingest(fixture.neighbour.run([branches[order[0]].commit]))
+        let outcome = try fixture.ingest(fixture.neighbour.fill([branches[order[1]].commit]))
         #expect(outcome.isFork)
-        #expect(try bench.values("a") == [branches[0].value])
+        #expect(try fixture.values("a") == [branches[0].value])
         #expect(
             outcome.losingCommits.flatMap(\.commits).map(\.header) == [branches[1].commit.header])
-        #expect(bench.followUps.needsRestoration)
+        #expect(fixture.followUps.needsRestoration)
     }
 
     @Test(arguments: [[0, 1], [1, 0]])
     func `rewrites this node's losing record once, as a sibling of the winner`(order: [Int]) throws
     {
-        var bench = try RulesBench()
-        let branches = try bench.fork(by: bench.copy)
-        try bench.ingest(bench.copy.run([branches[order[0]].commit]))
-        try bench.ingest(bench.copy.fill([branches[order[1]].commit]))
-        let rewrites: [Rewrite] = bench.followUps.takeRewrites()
+        var fixture = try RulesFixture()
+        let branches = try fixture.fork(by: fixture.copy)
+        try fixture.ingest(fixture.copy.run([branches[order[0]].commit]))
+        try fixture.ingest(fixture.copy.fill([branches[order[1]].commit]))
+        let rewrites: [Rewrite] = fixture.followUps.takeRewrites()
         for lost in rewrites + rewrites {
             RecordRewriter(erasures: [:])
-                .write(lost, with: &bench.writer, in: &bench.work, followUps: &bench.followUps)
+                .write(
+                    lost, with: &fixture.writer, in: &fixture.work, followUps: &fixture.followUps)
         }
-        #expect(try bench.values("a") == ["x", "y"])
-        #expect(bench.writer.author.isInRescueGeneration)
-        #expect(bench.work.counts.rewritten == 1)
+        #expect(try fixture.values("a") == ["x", "y"])
+        #expect(fixture.writer.author.isInRescueGeneration)
+        #expect(fixture.work.counts.rewritten == 1)
     }
 }
 
 @Suite struct `The gap tracker` {
     @Test func `opens a gap for cells that a relay skipped, and the author closes it`() throws {
-        var bench = try RulesBench()
-        let peer: PeerWriter = bench.neighbour
+        var fixture = try RulesFixture()
+        let peer: PeerWriter = fixture.neighbour
         let commits: [Commit] = try (1...2).map { (count: UInt64) in
-            var entry = CounterCell.Entry(life: peer.author.life)
+            var entry = CounterCell.Entry(generation: peer.author.generation)
             (entry.count, entry.total) = (count, Int64(count))
             let cell: Record = CounterCell([entry]).record(try RecordKey("a"), stamp: HybridTime(1))
-            return peer.commit(RulesBench.counters, [cell], first: count)
+            return peer.commit(RulesFixture.counters, [cell], first: count)
         }
-        let relayed = try bench.ingest(peer.run([commits[1]], after: 0), from: .otherSite)
+        let relayed = try fixture.ingest(peer.run([commits[1]], after: 0), from: .otherSite)
         #expect(relayed.needsBackfill)
-        #expect(bench.gaps.ranges == [commits[0].header.log: 1...2])
-        #expect(try !bench.ingest(peer.run(commits)).isDuplicate)
-        #expect(bench.gaps.ranges.isEmpty)
+        #expect(fixture.gaps.ranges == [commits[0].header.log: 1...2])
+        #expect(try !fixture.ingest(peer.run(commits)).isDuplicate)
+        #expect(fixture.gaps.ranges.isEmpty)
     }
 }
 
 @Suite struct `The follow-ups of a transaction` {
     @Test func `restore one range that covers all voided dots of a log`() throws {
-        var bench = try RulesBench()
-        let log = LogName(scope: scope, author: bench.neighbour.author)
-        bench.followUps.restoreRecords(supersededBy: 7...9, of: log)
-        bench.followUps.restoreRecords(supersededBy: 2...3, of: log)
-        #expect(bench.followUps.takeRestoration(bench.context).needs.undo == [log: 2...9])
-        #expect(!bench.followUps.needsRestoration)
+        var fixture = try RulesFixture()
+        let log = LogName(scope: scope, author: fixture.neighbour.author)
+        fixture.followUps.restoreRecords(supersededBy: 7...9, of: log)
+        fixture.followUps.restoreRecords(supersededBy: 2...3, of: log)
+        #expect(fixture.followUps.takeRestoration(fixture.context).reads.undo == [log: 2...9])
+        #expect(!fixture.followUps.needsRestoration)
     }
 }

@@ -13,44 +13,50 @@ import Testing
 @Suite struct CounterViewTests {
     private let own: NodeID = TestMesh.bytes(1, 1)
     private let other: NodeID = TestMesh.bytes(2, 2)
-    private let writer = Life(9000)
+    private let writer = WriterGeneration(9000)
     private let name: KeyName
     private var live: [HeldVersion] = []
     private var cache = RuleCache()
 
     init() throws {
-        name = KeyName(scope: RulesBench.counters, key: try RecordKey("a"))
-        live = (0..<32).map { (cell: UInt64) in version(of: own, lives: cell * 64..<cell * 64 + 64)
+        name = KeyName(scope: RulesFixture.counters, key: try RecordKey("a"))
+        live = (0..<32).map { (cell: UInt64) in
+            version(of: own, generations: cell * 64..<cell * 64 + 64)
         }
-        live.append(version(of: own, lives: 9000..<9001))
+        live.append(version(of: own, generations: 9000..<9001))
         cache.summarize(name, live: live, writer: writer)
     }
 
     /// Each generation has added 3, and given the other server 1 of it.
-    private func version(of node: NodeID, lives: Range<UInt64>, named: UInt64? = nil) -> HeldVersion
+    private func version(of node: NodeID, generations: Range<UInt64>, named: UInt64? = nil)
+        -> HeldVersion
     {
-        let entries: [CounterCell.Entry] = lives.map { life in
-            var entry = CounterCell.Entry(life: Life(life))
+        let entries: [CounterCell.Entry] = generations.map { generation in
+            var entry = CounterCell.Entry(generation: WriterGeneration(generation))
             (entry.count, entry.total) = (1, 3)
-            entry.recent = [Increment(name: named ?? life, amount: 3)]
-            entry.transfers = [.init(to: CounterCell.Transfer.name(of: other), amount: 1)]
+            entry.recent = [Increment(id: named ?? generation, amount: 3)]
+            entry.transfers = [.init(to: CounterCell.Transfer.shortID(of: other), amount: 1)]
             return entry
         }
         let record: Record = CounterCell(entries).record(name.key, stamp: HybridTime(1))
         return HeldVersion(
-            dot: Dot(author: Author(node: node, life: Life(lives.upperBound - 1)), sequence: 1),
+            dot: Dot(
+                author: Author(
+                    node: node, generation: WriterGeneration(generations.upperBound - 1)),
+                sequence: 1),
             id: Blake2b.hash(record.encoded), record: record, merge: .counter)
     }
 
     /// Compares a view with all cells, and returns how many versions it has left active.
     private func check(_ live: [HeldVersion], _ cache: RuleCache, adding: UInt64 = .max) -> Int {
-        let increment = Increment(name: adding, amount: 3)
+        let increment = Increment(id: adding, amount: 3)
         let view = CounterView(
             live, summary: cache.summary(of: name), writer: writer, adding: increment)
         #expect(view.value == live.counterValue)
         #expect(CounterRights(view.cells).holders == CounterRights(live.cellsByNode).holders)
         let grown: [CounterCell] = [view.active, live].map {
-            .grown(by: increment, of: Author(node: own, life: writer), beside: $0.writtenCells)
+            .incremented(
+                by: increment, of: Author(node: own, generation: writer), beside: $0.writtenCells)
         }
         #expect(grown[0] == grown[1])
         return view.active.count
@@ -68,8 +74,8 @@ import Testing
     @Test func `a summary is not used once a settled cell is removed or referred to`() {
         let changes: [([HeldVersion], Int)] = [
             (Array(live.dropFirst()), 1),
-            (live + [version(of: other, lives: 8000..<8001, named: 70)], 3),
-            (live + [version(of: own, lives: 70..<71, named: 8000)], 3),
+            (live + [version(of: other, generations: 8000..<8001, named: 70)], 3),
+            (live + [version(of: own, generations: 70..<71, named: 8000)], 3),
         ]
         for (changed, active) in changes {
             var cache: RuleCache = cache

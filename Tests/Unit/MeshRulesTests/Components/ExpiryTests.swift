@@ -20,7 +20,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
         let record = Record(
             kind: .put, stamp: HybridTime(start), key: try RecordKey("cart"), context: .empty,
             contentType: "", body: [], extensions: Extensions(field.map { [$0] } ?? []))
-        let author = Author(node: try node(UInt8(versions.count)), life: Life(1))
+        let author = Author(node: try node(UInt8(versions.count)), generation: WriterGeneration(1))
         let held = HeldVersion(
             dot: Dot(author: author, sequence: 1), id: .zero, record: record, merge: .register)
         versions.append(StoredVersion(held, at: .beginning))

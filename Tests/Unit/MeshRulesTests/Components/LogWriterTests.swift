@@ -8,31 +8,31 @@ import Testing
 
 @testable import MeshRules
 
-private let scope: Scope = RulesBench.registers
+private let scope: Scope = RulesFixture.registers
 
 @Suite struct `The local author` {
     @Test func `leaves its initial generation only once`() throws {
-        var bench = try RulesBench()
-        bench.writer.author.leaveInitialGeneration(in: &bench.work)
-        bench.writer.author.leaveInitialGeneration(in: &bench.work)
-        #expect(bench.writer.author.current.life == RulesBench.spareLife)
-        #expect(bench.writer.author.newEpoch == bench.input.spareEpoch)
-        #expect(bench.work.takeChanges().count == 2)
+        var fixture = try RulesFixture()
+        fixture.writer.author.leaveInitialGeneration(in: &fixture.work)
+        fixture.writer.author.leaveInitialGeneration(in: &fixture.work)
+        #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
+        #expect(fixture.writer.author.newEpoch == fixture.input.spareEpoch)
+        #expect(fixture.work.takeChanges().count == 2)
     }
 
     @Test func `can change its generation and keep the feed's epoch`() throws {
-        var bench = try RulesBench()
-        bench.writer.author.leaveInitialGeneration(keepingEpoch: true, in: &bench.work)
-        #expect(!bench.writer.author.isInInitialGeneration)
-        #expect(bench.writer.author.newEpoch == nil)
+        var fixture = try RulesFixture()
+        fixture.writer.author.leaveInitialGeneration(keepingEpoch: true, in: &fixture.work)
+        #expect(!fixture.writer.author.isInInitialGeneration)
+        #expect(fixture.writer.author.newEpoch == nil)
     }
 
     @Test func `begins a distinct generation for each rescue`() throws {
-        var bench = try RulesBench()
-        var generations: Set<Life> = [RulesBench.life]
+        var fixture = try RulesFixture()
+        var generations: Set<WriterGeneration> = [RulesFixture.generation]
         for _ in 0..<3 {
-            bench.writer.author.beginRescueGeneration(in: &bench.work)
-            generations.insert(bench.writer.author.current.life)
+            fixture.writer.author.beginRescueGeneration(in: &fixture.work)
+            generations.insert(fixture.writer.author.current.generation)
         }
         #expect(generations.count == 4)
     }
@@ -41,80 +41,83 @@ private let scope: Scope = RulesBench.registers
 /// Each writer generation has its own log, whose first commit can inherit a chain of earlier
 /// generations (a lineage). A rescue generation rewrites records that lost a fork.
 @Suite struct `The log writer` {
-    private let earlier: Life = Life(3 << 32)
+    private let earlier: WriterGeneration = WriterGeneration(3 << 32)
 
     @Test func `signs the records of a scope in one commit`() throws {
-        var bench = try RulesBench()
-        try bench.append("a", "1")
-        try bench.append("b", "2")
-        #expect(bench.sign().map(\.header.range) == [1...2])
-        #expect(bench.work.counts.signatures == 1)
+        var fixture = try RulesFixture()
+        try fixture.append("a", "1")
+        try fixture.append("b", "2")
+        #expect(fixture.sign().map(\.header.range) == [1...2])
+        #expect(fixture.work.counts.signatures == 1)
     }
 
     @Test func `sends no record that its own commit supersedes`() throws {
-        var bench = try RulesBench()
-        try bench.append("a", "1")
-        try bench.append("a", "2")
-        #expect(bench.sign().flatMap(\.sequences) == [2])
-        #expect(try bench.values("a") == ["2"])
+        var fixture = try RulesFixture()
+        try fixture.append("a", "1")
+        try fixture.append("a", "2")
+        #expect(fixture.sign().flatMap(\.sequences) == [2])
+        #expect(try fixture.values("a") == ["2"])
     }
 
     @Test func `signs a full draft and chains the next commit to it`() throws {
-        var bench = try RulesBench()
-        try bench.append("a", "1")
-        bench.writer.reserve(
+        var fixture = try RulesFixture()
+        try fixture.append("a", "1")
+        fixture.writer.reserve(
             records: 1, bytes: RuleLimits.draftBytes, of: scope,
-            under: bench.copy.policy(of: "prices"), in: &bench.work)
-        try bench.append("b", "2")
-        let headers: [CommitHeader] = bench.sign().map(\.header)
+            under: fixture.copy.policy(of: "prices"), in: &fixture.work)
+        try fixture.append("b", "2")
+        let headers: [CommitHeader] = fixture.sign().map(\.header)
         try #require(headers.map(\.range) == [1...1, 2...2])
-        #expect(headers[1].previous == headers[0].id(in: bench.context.mesh))
+        #expect(headers[1].previous == headers[0].id(in: fixture.context.mesh))
     }
 
     @Test func `inherits an intact earlier generation`() throws {
-        var bench = try RulesBench(ownHeads: [
+        var fixture = try RulesFixture(ownHeads: [
             earlier: LogHead(frontier: 5, id: .zero, inherits: [])
         ])
-        try bench.append("a", "1")
-        #expect(bench.sign().map(\.header.inherits) == [[Inheritance(life: earlier, through: 5)]])
+        try fixture.append("a", "1")
+        #expect(
+            fixture.sign().map(\.header.inherits) == [
+                [Inheritance(generation: earlier, through: 5)]
+            ])
     }
 
     @Test func `inherits no generation with a corrupt record`() throws {
         let head = LogHead(frontier: 5, id: .zero, inherits: [], firstHole: 3)
-        var bench = try RulesBench(ownHeads: [earlier: head])
-        try bench.append("a", "1")
-        #expect(bench.sign().map(\.header.inherits) == [[]])
+        var fixture = try RulesFixture(ownHeads: [earlier: head])
+        try fixture.append("a", "1")
+        #expect(fixture.sign().map(\.header.inherits) == [[]])
     }
 
     @Test func `inherits nothing in a rescue generation`() throws {
-        var bench = try RulesBench(ownHeads: [
+        var fixture = try RulesFixture(ownHeads: [
             earlier: LogHead(frontier: 5, id: .zero, inherits: [])
         ])
-        bench.writer.beginRescueGeneration(in: &bench.work)
-        try bench.append("a", "1")
-        #expect(bench.sign().map(\.header.inherits) == [[]])
+        fixture.writer.beginRescueGeneration(in: &fixture.work)
+        try fixture.append("a", "1")
+        #expect(fixture.sign().map(\.header.inherits) == [[]])
     }
 
     @Test func `summarises another full lineage when it fills its own`() throws {
-        let (first, second) = (Life(4 << 32), Life(5 << 32))
-        var bench = try RulesBench(
+        let (first, second) = (WriterGeneration(4 << 32), WriterGeneration(5 << 32))
+        var fixture = try RulesFixture(
             ownHeads: [
                 earlier: LogHead(frontier: 5, id: .zero, inherits: []),
                 first: LogHead(frontier: 1, id: .zero, inherits: []),
                 second: LogHead(
-                    frontier: 1, id: .zero, inherits: [Inheritance(life: first, through: 1)]),
+                    frontier: 1, id: .zero, inherits: [Inheritance(generation: first, through: 1)]),
             ], lineageLength: 2)
-        try bench.append("a", "1")
-        #expect(bench.sign().map(\.header.author.life.isSeal) == [true, false])
-        let candidates: Set<LogName>? = bench.followUps.takeLogRemoval()?.candidates
-        #expect(candidates?.contains { $0.author.life == first } == true)
+        try fixture.append("a", "1")
+        #expect(fixture.sign().map(\.header.author.generation.isSummary) == [true, false])
+        let candidates: Set<LogName>? = fixture.followUps.takeLogRemoval()?.candidates
+        #expect(candidates?.contains { $0.author.generation == first } == true)
     }
 
     @Test(arguments: [nil, 3] as [UInt64?])
     func `leaves its generation only if a record of it is corrupt`(hole: UInt64?) throws {
         let head = LogHead(frontier: 5, id: .zero, inherits: [], firstHole: hole)
-        var bench = try RulesBench(ownHeads: [RulesBench.life: head])
-        bench.writer.avoidSupersedingLostRecords(of: scope, in: &bench.work)
-        #expect(bench.writer.author.isInInitialGeneration == (hole == nil))
+        var fixture = try RulesFixture(ownHeads: [RulesFixture.generation: head])
+        fixture.writer.avoidSupersedingLostRecords(of: scope, in: &fixture.work)
+        #expect(fixture.writer.author.isInInitialGeneration == (hole == nil))
     }
 }

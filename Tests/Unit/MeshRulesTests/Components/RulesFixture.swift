@@ -13,11 +13,11 @@ import Testing
 /// The state that the components of one transaction work on, without a store.
 ///
 /// The workspace knows the keys `a` and `b`, and the empty logs of this node and one neighbour.
-struct RulesBench {
+struct RulesFixture {
     static let registers: Scope = Scope("prices@site/s1")!
     static let counters: Scope = Scope("stock@site/s1")!
-    static let life: Life = Life(1 << 32)
-    static let spareLife: Life = Life(2 << 32)
+    static let generation: WriterGeneration = WriterGeneration(1 << 32)
+    static let spareGeneration: WriterGeneration = WriterGeneration(2 << 32)
     private static let policies: [String: NamespacePolicy] = [
         "prices": .prices,
         "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
@@ -34,46 +34,48 @@ struct RulesBench {
     private var ingester: CommitIngester
 
     /// - Parameter ownHeads: This node's logs in the scope of registers.
-    init(ownHeads: [Life: LogHead] = [:], lineageLength: Int = 64) throws {
+    init(ownHeads: [WriterGeneration: LogHead] = [:], lineageLength: Int = 64) throws {
         let mesh = try TestMesh()
         var peers: [PeerWriter] = ["own", "neighbour"].map {
-            PeerWriter(mesh.identity($0), life: Self.life.value)
+            PeerWriter(mesh.identity($0), generation: Self.generation.value)
         }
         for index in peers.indices { peers[index].policies = Self.policies }
         (copy, neighbour) = (peers[0], peers[1])
         context = RuleContext(
             root: mesh.root, key: copy.identity.nodeKey, certificates: [copy.identity.certificate],
-            lineageLives: lineageLength)
+            lineageLengthMax: lineageLength)
         input = RuleInput(
-            life: Self.life, earlier: [], hasSkipped: false, isFeedAhead: false,
-            spareLife: Self.spareLife, spareEpoch: [7], stamp: HybridTime(0),
+            generation: Self.generation, earlierGenerations: [], hasClockJumped: false,
+            isFeedAhead: false,
+            spareGeneration: Self.spareGeneration, spareEpoch: [7], stamp: HybridTime(0),
             wall: 1_700_000_000_000,
             rights: RightsDirectory(own: peers[0].author.node, site: "s1"))
         writer = LogWriter(context, input: input)
         ingester = CommitIngester(context, input: input)
 
-        var facts = Facts()
+        var loaded = ReadResults()
         for (namespace, policy) in Self.policies {
             let write: Write = try mesh.define(namespace, policy)
             let record = Record(
                 kind: .put, stamp: HybridTime(1), key: write.key, context: .empty, contentType: "",
                 body: write.body)
-            facts.keys[KeyName(scope: NamespacePolicy.scope, key: write.key)] = [
+            loaded.keys[KeyName(scope: NamespacePolicy.scope, key: write.key)] = [
                 HeldVersion(dot: peers[1].dot(1), id: .zero, record: record, merge: .log)
             ]
         }
         for scope in [Self.registers, Self.counters] {
             for key in ["a", "b"] {
-                facts.keys[KeyName(scope: scope, key: try RecordKey(key))] = []
+                loaded.keys[KeyName(scope: scope, key: try RecordKey(key))] = []
             }
             for peer in peers {
                 let log = LogName(scope: scope, author: peer.author)
-                (facts.commits[log], facts.records[log]) = ([], [])
-                facts.certificates[peer.author.node] = [peer.identity.certificate]
+                (loaded.commits[log], loaded.records[log]) = ([], [])
+                loaded.certificates[peer.author.node] = [peer.identity.certificate]
             }
         }
-        facts.families[FamilyName(scope: Self.registers, node: context.node)] = Family(ownHeads)
-        work.absorb(facts)
+        loaded.families[LogFamilyID(scope: Self.registers, node: context.node)] = LogFamily(
+            ownHeads)
+        work.load(loaded)
     }
 
     var gaps: HistoryGaps { ingester.gaps.current }

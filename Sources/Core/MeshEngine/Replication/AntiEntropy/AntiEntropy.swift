@@ -26,7 +26,7 @@ struct AntiEntropy {
         /// Call `begin` with the initiator's first turn.
         case respond(to: SyncTurn)
         /// Call `schedule`.
-        case rest
+        case idle
     }
 
     /// What a turn has shown.
@@ -48,7 +48,7 @@ struct AntiEntropy {
         var isRoundStale: Bool = false
         var hasBegunRound: Bool = false
 
-        var isInRound: Bool { initiator?.isResting == false || responder?.isResting == false }
+        var isInRound: Bool { initiator?.isIdle == false || responder?.isIdle == false }
     }
 
     private let limits: EngineLimits
@@ -86,7 +86,7 @@ struct AntiEntropy {
     func isDue(_ id: LinkID, now: Instant) -> Bool {
         guard let state = states[id] else { return false }
         return state.request.isDue(pause: tuning.syncPause, now: now)
-            || state.initiator.map { !$0.isResting || $0.isDue(now: now) } == true
+            || state.initiator.map { !$0.isIdle || $0.isDue(now: now) } == true
     }
 
     /// Abandons a round that the peer leaves unanswered, or starts one that is due or requested.
@@ -101,11 +101,11 @@ struct AntiEntropy {
             out.count(.syncUnanswered)
             states[id]?.hasBegunRound = false
             states[id]?.coverage.restart()
-            return .rest
+            return .idle
         }
         let isRequested: Bool = states[id]?.request.isDue(pause: tuning.syncPause, now: now) == true
         if let initiator = states[id]?.initiator {
-            return initiator.isResting && (isRequested || initiator.isDue(now: now))
+            return initiator.isIdle && (isRequested || initiator.isDue(now: now))
                 ? .initiate : nil
         }
         if isRequested {
@@ -117,11 +117,11 @@ struct AntiEntropy {
 
     /// Sets the time of the next periodic round. A metered link that is in sync waits longer.
     mutating func schedule(
-        on link: Link, isInSync: Bool, entropy: inout SeededGenerator, now: Instant
+        on link: Link, isInSync: Bool, random: inout SeededGenerator, now: Instant
     ) {
         var tuning: EngineTuning = tuning
         if link.isMetered, isInSync { tuning.syncInterval = tuning.meteredSyncInterval }
-        states[link.id]?.initiator?.rest(tuning, &entropy, now: now)
+        states[link.id]?.initiator?.scheduleNext(tuning, &random, now: now)
     }
 
     // MARK: Exchanging turns
@@ -145,7 +145,8 @@ struct AntiEntropy {
         let (own, peer) = (links.own, link.peer)
         var session = SyncSession(
             role: turn == nil ? .initiator : .responder, salt: peer.salt,
-            round: state.initiator?.begun ?? 0, held: logs, wasShared: links.everShared(on: link),
+            round: state.initiator?.roundsBegun ?? 0, paused: logs,
+            wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
         session.comparesCounters = comparesCounters
         session.sites = peer.certificate.readableSites
@@ -158,7 +159,7 @@ struct AntiEntropy {
         turn bytes: [UInt8], on link: Link, _ out: inout Output
     ) throws(PeerFault) -> Action? {
         guard states[link.id]?.responder != nil else {
-            throw .violation(.turnUnasked, .syncRefused)
+            throw .violation(.unsolicitedTurn, .syncRefused)
         }
         let turn: SyncTurn = try Self.decode(bytes)
         return Self.respond(
@@ -169,10 +170,10 @@ struct AntiEntropy {
     mutating func receive(
         answer bytes: [UInt8], on id: LinkID, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
-        switch states[id]?.initiator?.answered(now: now) {
-        case .answer(let session): out.request(.compare(id, session, try Self.decode(bytes)))
+        switch states[id]?.initiator?.receiveResponse(now: now) {
+        case .response(let session): out.request(.compare(id, session, try Self.decode(bytes)))
         case .late: out.count(.syncLate)
-        case .unasked, nil: throw .violation(.turnUnasked, .syncRefused)
+        case .unsolicited, nil: throw .violation(.unsolicitedTurn, .syncRefused)
         }
     }
 
@@ -180,7 +181,7 @@ struct AntiEntropy {
     mutating func evaluate(_ outcome: SyncSession.Outcome, on id: LinkID) -> Finding {
         if states[id]?.isRoundStale == true {
             states[id]?.coverage.restart()
-        } else if outcome.isInStep {
+        } else if outcome.isInSync {
             if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
         } else {
             if !outcome.reply.parts.isEmpty { states[id]?.coverage.restart() }
@@ -195,7 +196,7 @@ struct AntiEntropy {
     ///   - isInSync: whether `evaluate` found that.
     ///   - isDrained: whether all streams for the peer have been sent.
     mutating func advance(
-        _ result: ComparisonResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
         isDrained: Bool, _ out: inout Output
     ) -> Action? {
         let id: LinkID = link.id
@@ -206,7 +207,7 @@ struct AntiEntropy {
             return Self.follow(states[id]?.initiator?.failed(), on: id, &out)
         }
         if session.role == .responder {
-            return answer(outcome.reply, next: outcome.isInStep ? nil : session, on: link, &out)
+            return answer(outcome.reply, next: outcome.isInSync ? nil : session, on: link, &out)
         }
         let next = states[id]?.initiator?.compared(session, outcome, areAllEqual: isInSync)
         if next == .wait, isDrained { streamsSent(on: id, &out) }
@@ -217,7 +218,7 @@ struct AntiEntropy {
         _ reply: SyncTurn, next session: SyncSession?, on link: Link, _ out: inout Output
     ) -> Action? {
         out.send(.syncAnswer(reply.encoded), to: link.id)
-        let queued: SyncResponder.Arrival? = states[link.id]?.responder?.answered(
+        let queued: SyncResponder.Arrival? = states[link.id]?.responder?.responded(
             session, limits: limits)
         return Self.respond(to: queued, on: link, &out)
     }
@@ -229,11 +230,11 @@ struct AntiEntropy {
     ) -> Action? {
         switch arrival {
         case .begins(let turn): return .respond(to: turn)
-        case .goesOn(let session, let turn): out.request(.compare(link.id, session, turn))
+        case .continues(let session, let turn): out.request(.compare(link.id, session, turn))
         case .refused(let reason):
             out.count(.syncRefused)
             out.close(link, reason)
-        case .waits, nil: break
+        case .queued, nil: break
         }
         return nil
     }
@@ -243,8 +244,8 @@ struct AntiEntropy {
     ) -> Action? {
         switch next {
         case .begin: return .initiate
-        case .rest: return .rest
-        case .ask(let turn): out.send(.syncTurn(turn.encoded), to: id)
+        case .idle: return .idle
+        case .send(let turn): out.send(.syncTurn(turn.encoded), to: id)
         case .wait, nil: break
         }
         return nil
@@ -269,11 +270,11 @@ struct AntiEntropy {
 
     /// - Returns: false if the `syncEnd` belongs to no round in progress.
     mutating func receiveEnd(on id: LinkID, _ out: inout Output) throws(PeerFault) -> Bool {
-        if states[id]?.initiator?.heardEnd() == false {
+        if states[id]?.initiator?.receiveEnd() == false {
             out.count(.syncLate)
             return false
         }
-        if states[id]?.responder?.heardEnd(limits: limits) == false {
+        if states[id]?.responder?.receiveEnd(limits: limits) == false {
             throw .violation(.turnsTooMany, .syncRefused)
         }
         return true
@@ -281,8 +282,8 @@ struct AntiEntropy {
 
     /// Call this whenever the store has processed all that the peer has sent.
     mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
-        let next: SyncInitiator.Next? = states[id]?.initiator?.judged(tuning)
-        if next == .rest { out.count(.syncFruitless) }
+        let next: SyncInitiator.Next? = states[id]?.initiator?.ingestedAll(tuning)
+        if next == .idle { out.count(.syncFruitless) }
         return Self.follow(next, on: id, &out)
     }
 
@@ -293,7 +294,7 @@ struct AntiEntropy {
         states[id]?.initiator?.progressed(now: now)
     }
 
-    mutating func receivedNews(on id: LinkID) { states[id]?.initiator?.moved() }
+    mutating func receivedNewRecords(on id: LinkID) { states[id]?.initiator?.receivedNewRecords() }
 
     /// Remembers a commit that was broadcast during a round, so that no stream repeats it.
     mutating func pushed(_ message: CommitsMessage, on id: LinkID) {

@@ -6,33 +6,33 @@ internal import MeshCore
 /// causes one.
 struct RoundRequest {
     private var isOpen = false
-    private var granted: Instant?
+    private var lastGranted: Instant?
 
     mutating func open() { isOpen = true }
 
     func isDue(pause: Duration, now: Instant) -> Bool {
-        isOpen && (granted.map { now.since($0) >= pause } ?? true)
+        isOpen && (lastGranted.map { now.since($0) >= pause } ?? true)
     }
 
     /// Closes the request, because a round begins.
     mutating func grant(now: Instant) {
         isOpen = false
-        granted = now
+        lastGranted = now
     }
 }
 
 /// Counts the consecutive rounds that found both ends equal. Each round compares one window (a
 /// subset) of the scopes, so the ends are in sync only once all windows were equal in a row.
 struct Coverage {
-    private var equal = 0
+    private var equalCount = 0
 
     /// Counts an equal window, and returns whether that completes all `windows`.
     mutating func add(of windows: Int) -> Bool {
-        equal += 1
-        guard equal >= windows else { return false }
-        equal = 0
+        equalCount += 1
+        guard equalCount >= windows else { return false }
+        equalCount = 0
         return true
     }
 
-    mutating func restart() { equal = 0 }
+    mutating func restart() { equalCount = 0 }
 }

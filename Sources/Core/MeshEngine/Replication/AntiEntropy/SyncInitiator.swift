@@ -11,16 +11,16 @@ internal import MeshReplication
 struct SyncInitiator {
     private enum Phase {
         /// The next periodic round begins at `until`.
-        case resting(until: Instant)
+        case idle(until: Instant)
         /// The store is computing this end's next turn.
         case reading
-        case asked(SyncSession)
+        case awaitingResponse(SyncSession)
         /// The differences are known, and this end is sending what the peer lacks.
         case sending
         /// This end has sent `syncEnd`, and the peer is still sending.
-        case ending
+        case awaitingEnd
         /// The peer has sent everything, but the store has not processed all of it.
-        case judging
+        case ingesting
     }
 
     /// What the caller has to do next.
@@ -29,67 +29,67 @@ struct SyncInitiator {
         case wait
         /// Begin another round at once.
         case begin
-        case ask(SyncTurn)
+        case send(SyncTurn)
         /// Call `scheduleNext`.
-        case rest
+        case idle
     }
 
     /// Classifies a response of the peer.
     enum Arrival {
-        case answer(to: SyncSession)
+        case response(to: SyncSession)
         /// It belongs to an abandoned round.
         case late
-        case unasked
+        case unsolicited
     }
 
     private var phase: Phase
     private var rounds = 0
     /// Since when rounds have failed to bring both ends in sync; nil while they succeed.
     private var fruitlessSince: Instant?
-    private var hasMoved = false
-    private var hasHeldLogs = false
+    private var hasTransferred = false
+    private var hasPausedLogs = false
     /// The responses and `syncEnd` messages still due for abandoned rounds. Counting them is
     /// enough, because the peer responds to each message once and in order.
-    private var late = (answers: 0, ends: 0)
+    private var late = (responses: 0, ends: 0)
     private var lastProgress: Instant
-    private(set) var begun = 0
+    private(set) var roundsBegun = 0
 
     init(now: Instant) {
-        phase = .resting(until: now)
+        phase = .idle(until: now)
         lastProgress = now
     }
 
-    var isResting: Bool { if case .resting = phase { true } else { false } }
+    var isIdle: Bool { if case .idle = phase { true } else { false } }
 
     var isSending: Bool { if case .sending = phase { true } else { false } }
 
     func isDue(now: Instant) -> Bool {
-        if case .resting(let until) = phase { until <= now } else { false }
+        if case .idle(let until) = phase { until <= now } else { false }
     }
 
     mutating func begin(now: Instant) {
-        precondition(isResting, "a round is already in progress")
+        precondition(isIdle, "a round is already in progress")
         phase = .reading
-        begun += 1
-        hasMoved = false
-        hasHeldLogs = false
+        roundsBegun += 1
+        hasTransferred = false
+        hasPausedLogs = false
         lastProgress = now
     }
 
     /// Restarts the timeout, because the peer has sent data or credit.
     mutating func progressed(now: Instant) { lastProgress = now }
 
-    mutating func moved() { hasMoved = true }
+    mutating func receivedNewRecords() { hasTransferred = true }
 
-    mutating func answered(now: Instant) -> Arrival {
-        if late.answers > 0 {
-            late.answers -= 1
+    mutating func receiveResponse(now: Instant) -> Arrival {
+        if late.responses > 0 {
+            late.responses -= 1
             return .late
         }
-        guard case .asked(let session) = phase else { return .unasked }
+        guard case .awaitingResponse(let session) = phase else { return .unsolicited }
         phase = .reading
         lastProgress = now
-        return .answer(to: session)
+        return .response(to: session)
     }
 
     /// Takes the store's result for a turn.
@@ -100,63 +100,63 @@ struct SyncInitiator {
         _ session: SyncSession, _ outcome: SyncSession.Outcome, areAllEqual: Bool
     ) -> Next {
         precondition(isReading, "no turn was being computed")
-        if !outcome.streams.isEmpty { hasMoved = true }
-        if outcome.held > 0 { hasHeldLogs = true }
-        if outcome.isInStep {
+        if !outcome.streams.isEmpty { hasTransferred = true }
+        if outcome.pausedCount > 0 { hasPausedLogs = true }
+        if outcome.isInSync {
             rounds = 0
             fruitlessSince = nil
             // The other windows follow at once.
-            return areAllEqual ? .rest : over(.begin)
+            return areAllEqual ? .idle : endRound(.begin)
         }
         guard !outcome.reply.parts.isEmpty else {
             phase = .sending
             return .wait
         }
-        phase = .asked(session)
-        return .ask(outcome.reply)
+        phase = .awaitingResponse(session)
+        return .send(outcome.reply)
     }
 
     /// The index could not be read.
     mutating func failed() -> Next {
         precondition(isReading, "no turn was being computed")
-        return .rest
+        return .idle
     }
 
     /// Call this when everything that the peer lacks has been sent.
     mutating func sentAll() {
         precondition(isSending, "the round was not sending")
-        phase = .ending
+        phase = .awaitingEnd
     }
 
     /// Takes the peer's `syncEnd`, and returns whether it belongs to the current round.
-    mutating func heardEnd() -> Bool {
+    mutating func receiveEnd() -> Bool {
         if late.ends > 0 {
             late.ends -= 1
             return false
         }
-        guard case .ending = phase else { return false }
-        phase = .judging
+        guard case .awaitingEnd = phase else { return false }
+        phase = .ingesting
         return true
     }
 
     /// Call this when the store has processed everything that the peer has sent.
-    mutating func judged(_ tuning: EngineTuning) -> Next {
-        guard case .judging = phase else { return .wait }
+    mutating func ingestedAll(_ tuning: EngineTuning) -> Next {
+        guard case .ingesting = phase else { return .wait }
         rounds += 1
-        if hasMoved, rounds < tuning.roundsMax { return over(.begin) }
+        if hasTransferred, rounds < tuning.roundsMax { return endRound(.begin) }
         rounds = 0
         // Paused logs have their own back-off, and must not delay the rounds for other logs.
-        fruitlessSince = hasHeldLogs ? nil : fruitlessSince ?? lastProgress
-        return .rest
+        fruitlessSince = hasPausedLogs ? nil : fruitlessSince ?? lastProgress
+        return .idle
     }
 
     /// Abandons the round if the peer has been silent for too long, and returns whether it did.
     mutating func giveUp(after silence: Duration, now: Instant) -> Bool {
         guard now.since(lastProgress) > silence else { return false }
         switch phase {
-        case .asked: late.answers += 1
-        case .ending: late.ends += 1
-        case .resting, .reading, .sending, .judging: return false
+        case .awaitingResponse: late.responses += 1
+        case .awaitingEnd: late.ends += 1
+        case .idle, .reading, .sending, .ingesting: return false
         }
         rounds = 0
         fruitlessSince = fruitlessSince ?? lastProgress
@@ -166,18 +166,18 @@ struct SyncInitiator {
     /// Schedules the next round. The interval grows by the time for which rounds have been failing.
     ///
     /// A count of failures would back off too far: a disk that is full for seconds causes dozens.
-    mutating func rest(
-        _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
+    mutating func scheduleNext(
+        _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
     ) {
         let fruitless = now.since(fruitlessSince ?? now)
         let pause = min(tuning.syncInterval + fruitless, tuning.syncIntervalMax)
-        phase = .resting(until: now.advanced(by: entropy.jittered(pause, by: 0.3)))
+        phase = .idle(until: now.advanced(by: random.jittered(pause, by: 0.3)))
     }
 
     private var isReading: Bool { if case .reading = phase { true } else { false } }
 
-    private mutating func over(_ next: Next) -> Next {
-        phase = .resting(until: lastProgress)
+    private mutating func endRound(_ next: Next) -> Next {
+        phase = .idle(until: lastProgress)
         return next
     }
 }

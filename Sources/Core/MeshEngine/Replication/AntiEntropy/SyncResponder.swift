@@ -7,27 +7,27 @@ internal import MeshReplication
 /// the requested commits.
 struct SyncResponder {
     private enum Phase {
-        case resting
+        case idle
         /// The store is computing a response. Turns that arrive meanwhile are queued.
         case reading(waiting: [SyncTurn])
         /// A response was sent, and the peer will send another turn or `syncEnd`.
-        case answered(SyncSession)
+        case awaitingTurn(SyncSession)
     }
 
     /// How a received turn relates to the current round.
     enum Arrival {
         case begins(SyncTurn)
-        case goesOn(SyncSession, SyncTurn)
-        case waits
+        case continues(SyncSession, SyncTurn)
+        case queued
         /// The peer breaks the protocol.
         case refused(CloseReason)
     }
 
-    private var phase = Phase.resting
+    private var phase = Phase.idle
     /// The number of the peer's `syncEnd` messages that this end has yet to confirm.
     private var endsDue = 0
 
-    var isResting: Bool { if case .resting = phase { true } else { false } }
+    var isIdle: Bool { if case .idle = phase { true } else { false } }
 
     mutating func receive(_ turn: SyncTurn, limits: EngineLimits) -> Arrival {
         switch phase {
@@ -35,25 +35,25 @@ struct SyncResponder {
             guard waiting.count < limits.turnsWaiting else { return .refused(.turnsTooMany) }
             waiting.append(turn)
             phase = .reading(waiting: waiting)
-            return .waits
-        case .resting:
+            return .queued
+        case .idle:
             guard turn.isFirst else { return .refused(.turnTooEarly) }
             phase = .reading(waiting: [])
             return .begins(turn)
-        case .answered(let session):
+        case .awaitingTurn(let session):
             phase = .reading(waiting: [])
-            return turn.isFirst ? .begins(turn) : .goesOn(session, turn)
+            return turn.isFirst ? .begins(turn) : .continues(session, turn)
         }
     }
 
     /// Records that a response was sent, and returns the next queued turn, if there is one.
     ///
     /// - Parameter session: the state for the next turn; nil if the round needs no further turn.
-    mutating func answered(_ session: SyncSession?, limits: EngineLimits) -> Arrival? {
+    mutating func responded(_ session: SyncSession?, limits: EngineLimits) -> Arrival? {
         guard case .reading(let waiting) = phase else {
             preconditionFailure("no response was being computed")
         }
-        phase = session.map(Phase.answered) ?? .resting
+        phase = session.map(Phase.awaitingTurn) ?? .idle
         guard let first = waiting.first else { return nil }
         let arrival = receive(first, limits: limits)
         if case .reading = phase { phase = .reading(waiting: Array(waiting.dropFirst())) }
@@ -61,8 +61,8 @@ struct SyncResponder {
     }
 
     /// Takes the peer's `syncEnd`, and returns false if too many are unconfirmed.
-    mutating func heardEnd(limits: EngineLimits) -> Bool {
-        if case .answered = phase { phase = .resting }
+    mutating func receiveEnd(limits: EngineLimits) -> Bool {
+        if case .awaitingTurn = phase { phase = .idle }
         guard endsDue < limits.turnsWaiting else { return false }
         endsDue += 1
         return true

@@ -21,18 +21,18 @@ struct Broadcast {
         let authorSite: String?
     }
 
-    private(set) var seen: HeardLogs
+    private(set) var seen: SeenLogs
     private let announcementsMax: Int
     private let graftTimeout: Duration
-    private var branches: [LinkID: Branch] = [:]
+    private var branches: [LinkID: PlumtreeLink] = [:]
 
     init(limits: EngineLimits, tuning: EngineTuning) {
-        seen = HeardLogs(limit: limits.logsHeard)
-        announcementsMax = limits.promises
-        graftTimeout = tuning.promisePatience
+        seen = SeenLogs(limit: limits.logsSeen)
+        announcementsMax = limits.announcements
+        graftTimeout = tuning.graftTimeout
     }
 
-    mutating func add(_ id: LinkID) { branches[id] = Branch() }
+    mutating func add(_ id: LinkID) { branches[id] = PlumtreeLink() }
 
     mutating func remove(_ id: LinkID) { branches[id] = nil }
 
@@ -49,7 +49,7 @@ struct Broadcast {
     /// - Parameter source: nil for this server's own commit.
     func mode(
         of message: CommitsMessage, from source: Source?, on link: Link, isLargeSite: Bool
-    ) -> Branch.Push? {
+    ) -> PlumtreeLink.Push? {
         guard link.id != source?.id, link.node != message.author.node,
             link.peer.replicates(message.scope)
         else { return nil }
@@ -74,10 +74,10 @@ struct Broadcast {
 
     mutating func receivePrune(on link: Link, _ out: inout Output) {
         guard link.isSameSite else { return out.count(.pruneRefused) }
-        branches[link.id]?.pruned()
+        branches[link.id]?.receivePrune()
     }
 
-    mutating func receiveGraft(on id: LinkID) { branches[id]?.grafted() }
+    mutating func receiveGraft(on id: LinkID) { branches[id]?.receiveGraft() }
 
     /// Starts the graft timer for an announced commit, which should arrive on another link.
     mutating func receive(
@@ -85,7 +85,8 @@ struct Broadcast {
     ) {
         guard !seen.has(log, through: through) else { return }
         let due: Instant = now.advanced(by: graftTimeout)
-        if branches[id]?.promise(log, through: through, due: due, limit: announcementsMax) == false
+        if branches[id]?.announced(log, through: through, due: due, limit: announcementsMax)
+            == false
         {
             out.count(.promiseOverLimit)
         }

@@ -6,7 +6,7 @@ internal import MeshReplication
 /// The state of one link, in both directions, in the Plumtree broadcast tree of a large site.
 ///
 /// - SeeAlso: Leitão, Pereira and Rodrigues, "Epidemic Broadcast Trees", SRDS 2007.
-struct Branch {
+struct PlumtreeLink {
     enum Push {
         /// New commits are sent in full.
         case eager
@@ -14,7 +14,7 @@ struct Branch {
         case lazy
     }
 
-    private struct Promise {
+    private struct Announcement {
         let log: LogName
         let through: UInt64
         let due: Instant
@@ -24,11 +24,11 @@ struct Branch {
     private(set) var outgoing = Push.eager
     /// The mode that this end has requested.
     private var incoming = Push.eager
-    private var promises: [Promise] = []
+    private var announcements: [Announcement] = []
 
-    mutating func pruned() { outgoing = .lazy }
+    mutating func receivePrune() { outgoing = .lazy }
 
-    mutating func grafted() { outgoing = .eager }
+    mutating func receiveGraft() { outgoing = .eager }
 
     /// Call this when the peer has sent a duplicate. Returns whether to send it `prune`.
     mutating func prune() -> Bool {
@@ -40,26 +40,26 @@ struct Branch {
     /// Records an announced commit, which should arrive on another link by `due`.
     ///
     /// - Returns: false if `limit` announcements are already pending.
-    mutating func promise(
+    mutating func announced(
         _ log: LogName, through: UInt64, due: Instant, limit: Int
     ) -> Bool {
-        guard promises.count < limit else { return false }
-        promises.append(Promise(log: log, through: through, due: due))
+        guard announcements.count < limit else { return false }
+        announcements.append(Announcement(log: log, through: through, due: due))
         return true
     }
 
     /// Whether an announced commit has yet to arrive.
-    var isAwaiting: Bool { !promises.isEmpty }
+    var isAwaiting: Bool { !announcements.isEmpty }
 
     /// Removes the announcements whose commits have arrived or are overdue.
     ///
     /// - Returns: whether any was overdue, so that the peer must be sent `graft`.
-    mutating func graft(_ heard: HeardLogs, now: Instant) -> Bool {
-        if promises.isEmpty { return false }
-        promises.removeAll { heard.has($0.log, through: $0.through) }
-        let count = promises.count
-        promises.removeAll { $0.due <= now }
-        guard promises.count < count else { return false }
+    mutating func graft(_ seen: SeenLogs, now: Instant) -> Bool {
+        if announcements.isEmpty { return false }
+        announcements.removeAll { seen.has($0.log, through: $0.through) }
+        let count = announcements.count
+        announcements.removeAll { $0.due <= now }
+        guard announcements.count < count else { return false }
         incoming = .eager
         return true
     }

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshReplication
 
 /// The highest sequence number of each log that this server has written or received.
-struct HeardLogs {
+struct SeenLogs {
     private var heads: [LogName: UInt64] = [:]
     private let limit: Int
 

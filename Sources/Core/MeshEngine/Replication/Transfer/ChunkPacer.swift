@@ -17,7 +17,7 @@ struct ChunkPacer {
     private var baseRoundTrip: Duration?
     /// Oldest first. Peers batch their credit, so `creditsMax` entries cover `bytesMax`.
     private var credits: [(at: Instant, bytes: Int)] = []
-    private static let creditsMax: Int = bytesMax / SyncSpecification.creditKeptMax
+    private static let creditsMax: Int = bytesMax / SyncSpecification.creditWithheldMax
 
     /// - Parameter roundTrip: is used until one has been measured.
     init(roundTrip: Duration) { estimate = roundTrip }

@@ -24,10 +24,10 @@ struct CommitReceiver {
 
         fileprivate func satisfies(_ dependency: Dependency) -> Bool {
             switch (self, dependency) {
-            case (.log(let log, let end), .place(let needed, let sequence)),
-                (.headers(let log, let end), .place(let needed, let sequence)):
+            case (.log(let log, let end), .record(let needed, let sequence)),
+                (.headers(let log, let end), .record(let needed, let sequence)):
                 log == needed && sequence <= end
-            case (.lineageSummary(let summary), .place(let needed, _)):
+            case (.lineageSummary(let summary), .record(let needed, _)):
                 needed.scope == summary.scope && needed.author.node == summary.author.node
             case (.policy, .policy), (.revocation, .revocation): true
             default: false
@@ -40,7 +40,7 @@ struct CommitReceiver {
         var parked: ParkedMessages = ParkedMessages()
     }
 
-    private(set) var waits: LogWaits
+    private(set) var pausedLogs: PausedLogs
     private let windowMax: Int
     private let tuning: EngineTuning
     private var states: [LinkID: State] = [:]
@@ -48,7 +48,7 @@ struct CommitReceiver {
     private var parking: Set<LinkID> = []
 
     init(limits: EngineLimits, tuning: EngineTuning) {
-        waits = LogWaits(limit: limits.logsHeld)
+        pausedLogs = PausedLogs(limit: limits.logsPaused)
         windowMax = limits.bytesInFlight
         self.tuning = tuning
     }
@@ -82,7 +82,7 @@ struct CommitReceiver {
         let ticket = IngestTicket(
             received: ReceivedCommits(message, from: sender), byteCount: bytes.count)
         // A message may not overtake a parked one of the same log.
-        if let need = states[link.id]?.parked.holds(message) {
+        if let need = states[link.id]?.parked.blockingNeed(message) {
             park(ticket, until: need, on: link.id, now: now)
         } else {
             out.emit(.ingest(link.id, ticket))
@@ -102,7 +102,7 @@ struct CommitReceiver {
             return false
         }
         returnCredit(for: ticket, on: id, &out)
-        if let dependency = outcome.waits {
+        if let dependency = outcome.waitsFor {
             backOff(log, cause: .waits(dependency), now: now, &out)
         }
         if let refusal = outcome.refusal {
@@ -120,7 +120,7 @@ struct CommitReceiver {
         guard states[id] != nil else { return nil }
         guard outcome.refusal == .authorUnknown else {
             // If the log has backed off before, its dependency is not on its way.
-            return outcome.waits.flatMap { waits.all[log] == nil ? .other($0) : nil }
+            return outcome.waitsFor.flatMap { pausedLogs.all[log] == nil ? .other($0) : nil }
         }
         let author: NodeID = log.author.node
         // The peer's certificate for this author did not help, so asking again would loop.
@@ -148,8 +148,10 @@ struct CommitReceiver {
             }
             if !hasParked(id) { parking.remove(id) }
         }
-        if case .log(let log, let frontier) = arrival { return waits.advanced(log, to: frontier) }
-        return waits.free { _, cause in
+        if case .log(let log, let frontier) = arrival {
+            return pausedLogs.advanced(log, to: frontier)
+        }
+        return pausedLogs.resume { _, cause in
             if case .waits(let dependency) = cause { arrival.satisfies(dependency) } else { false }
         }
     }
@@ -159,7 +161,7 @@ struct CommitReceiver {
     mutating func resume(author: NodeID, on id: LinkID, _ out: inout Output) -> Bool {
         guard states[id] != nil else { return false }
         retry(on: id, &out) { $0 == .certificate(author) }
-        return waits.free { log, cause in
+        return pausedLogs.resume { log, cause in
             if case .blocked = cause { log.author.node == author } else { false }
         }
     }
@@ -168,7 +170,7 @@ struct CommitReceiver {
     ///
     /// - Returns: whether any log was blocked.
     mutating func unblockGroups() -> Bool {
-        waits.free { log, cause in
+        pausedLogs.resume { log, cause in
             if case .blocked = cause { log.scope.isOfGroup } else { false }
         }
     }
@@ -180,9 +182,9 @@ struct CommitReceiver {
     ) -> Bool {
         guard hasParked(id) else { return false }
         let expired: [ParkedMessages.Entry] =
-            states[id]?.parked.takeLate(
-                now: now, certificates: liveness.timeout(atLeast: tuning.parkedMax),
-                others: tuning.parkedPlaceMax) ?? []
+            states[id]?.parked.takeExpired(
+                now: now, certificates: liveness.timeout(atLeast: tuning.certificateTimeout),
+                others: tuning.dependencyTimeout) ?? []
         for entry in expired {
             switch entry.need {
             case .certificate(let node):
@@ -212,10 +214,10 @@ struct CommitReceiver {
     }
 
     private mutating func backOff(
-        _ log: LogName, cause: LogWaits.Cause, now: Instant, _ out: inout Output
+        _ log: LogName, cause: PausedLogs.Cause, now: Instant, _ out: inout Output
     ) {
         if case .waits = cause { out.count(.logWaits) }
-        if !waits.hold(log, cause, now: now) { out.count(.logsHeldOverLimit) }
+        if !pausedLogs.pause(log, cause, now: now) { out.count(.logsHeldOverLimit) }
     }
 
     private mutating func returnCredit(for ticket: IngestTicket, on id: LinkID, _ out: inout Output)

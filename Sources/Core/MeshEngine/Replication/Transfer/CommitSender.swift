@@ -83,7 +83,7 @@ struct CommitSender {
             return nextDeferred(for: peer)
         }
 
-        mutating func didRead(_ messages: [CommitsMessage], rest: StreamRequest?, seen: HeardLogs)
+        mutating func didRead(_ messages: [CommitsMessage], rest: StreamRequest?, seen: SeenLogs)
             -> [CommitsMessage]
         {
             if deferred.isReading { return deferred.didRead(messages, hasMore: rest != nil) }
@@ -98,7 +98,7 @@ struct CommitSender {
                     _ = overtaken.add(entry)
                 }
             }
-            outbox.read(rest: rest)
+            outbox.didRead(rest: rest)
             if !deferred.isEmpty { deferred.add(contentsOf: overtaken) }
             if !deferred.isEmpty || outbox.isEmpty { overtaken = DeferredLogs() }
             return messages
@@ -151,7 +151,7 @@ struct CommitSender {
     /// - Returns: whether the share has changed, so that every link needs `updateWindow`.
     mutating func divideBudget(among linkCount: Int) -> Bool {
         let previous: Int = share
-        share = limits.part(ofLinks: linkCount)
+        share = limits.share(amongLinks: linkCount)
         return share != previous
     }
 
@@ -274,7 +274,7 @@ struct CommitSender {
 
     /// - Returns: the messages that are still worth sending.
     mutating func didRead(
-        _ messages: [CommitsMessage], rest: StreamRequest?, seen: HeardLogs, for id: LinkID
+        _ messages: [CommitsMessage], rest: StreamRequest?, seen: SeenLogs, for id: LinkID
     ) -> [CommitsMessage] {
         states[id]?.didRead(messages, rest: rest, seen: seen) ?? []
     }

@@ -24,12 +24,12 @@ struct SendWindow {
 
     /// Zero while so little is in flight that the peer may have stored it and withheld the credit.
     var recordsInFlight: UInt64 {
-        inFlight < SyncSpecification.creditKeptMax ? 0 : batches.reduce(0) { $0 &+ $1.records }
+        inFlight < SyncSpecification.creditWithheldMax ? 0 : batches.reduce(0) { $0 &+ $1.records }
     }
 
     /// Whether less than `limit` of file chunks is in flight. They leave half of the window free.
     func hasRoomForChunk(limit: Int) -> Bool {
-        let half: Int = max(min(share, advertised) / 2, SyncSpecification.creditKeptMax)
+        let half: Int = max(min(share, advertised) / 2, SyncSpecification.creditWithheldMax)
         let chunks: Int = batches.reduce(0) { $0 + ($1.isChunk ? $1.bytes : 0) }
         return chunks < min(limit, half)
     }
@@ -38,7 +38,7 @@ struct SendWindow {
 
     mutating func sent(_ byteCount: Int, records: UInt64, isChunk: Bool) {
         inFlight += byteCount
-        if let last = batches.last, last.bytes < SyncSpecification.creditKeptMax {
+        if let last = batches.last, last.bytes < SyncSpecification.creditWithheldMax {
             batches[batches.count - 1] = (last.bytes + byteCount, last.records &+ records, isChunk)
         } else {
             batches.append((byteCount, records, isChunk))
@@ -79,7 +79,7 @@ struct ReceiveWindow {
             pending.messages > 0 && pending.bytes >= byteCount, "the message was never received")
         pending = (pending.messages - 1, pending.bytes - byteCount)
         withheld += byteCount
-        guard withheld >= SyncSpecification.creditKeptMax else { return nil }
+        guard withheld >= SyncSpecification.creditWithheldMax else { return nil }
         defer { withheld = 0 }
         return withheld
     }
@@ -88,9 +88,9 @@ struct ReceiveWindow {
 extension EngineLimits {
     /// Each link's share of the budget for commits in flight, in bytes. It changes by halves, so
     /// that peers are seldom told of a new window.
-    func part(ofLinks count: Int) -> Int {
-        var part: Int = bytesInFlight
-        while part > bytesInFlightLeast, part > bytesInFlightAll / max(1, count) { part /= 2 }
-        return part
+    func share(amongLinks count: Int) -> Int {
+        var share: Int = bytesInFlight
+        while share > bytesInFlightMin, share > bytesInFlightTotal / max(1, count) { share /= 2 }
+        return share
     }
 }

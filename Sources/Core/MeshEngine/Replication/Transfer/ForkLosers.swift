@@ -17,26 +17,26 @@ struct ForkLosers {
     private var forwarded: [NodeID: Int] = [:]
     /// When an author last confirmed that it had received all of them.
     private var confirmedAt: [NodeID: Instant] = [:]
-    private var offers: [LinkID: LosersOffer] = [:]
+    private var streams: [LinkID: LosingCommitStream] = [:]
 
     init(limits: EngineLimits, tuning: EngineTuning) {
-        forwardedMax = limits.losersTold
-        resendInterval = tuning.losersPause
+        forwardedMax = limits.losersForwarded
+        resendInterval = tuning.losersResendInterval
     }
 
     var allStreams: [StreamRequest] { authors.sorted().map { .losers(of: $0) } }
 
-    func isReading(_ id: LinkID) -> Bool { offers[id]?.isReading ?? false }
+    func isReading(_ id: LinkID) -> Bool { streams[id]?.isReading ?? false }
 
     mutating func restore(_ stored: [NodeID]) { authors.formUnion(stored) }
 
-    mutating func add(_ id: LinkID) { offers[id] = LosersOffer() }
+    mutating func add(_ id: LinkID) { streams[id] = LosingCommitStream() }
 
-    mutating func remove(_ id: LinkID) { offers[id] = nil }
+    mutating func remove(_ id: LinkID) { streams[id] = nil }
 
     /// An interrupted transfer starts again on the next link.
     mutating func linkDown(_ link: Link) {
-        if offers[link.id]?.isResting == false { confirmedAt[link.node] = nil }
+        if streams[link.id]?.isIdle == false { confirmedAt[link.node] = nil }
     }
 
     /// Records a new losing commit, and returns whether to forward it to peers.
@@ -53,7 +53,7 @@ struct ForkLosers {
             return false
         }
         forwarded[author, default: 0] += 1
-        if let link { offers[link]?.add() }
+        if let link { streams[link]?.add() }
         return true
     }
 
@@ -61,30 +61,30 @@ struct ForkLosers {
     ///
     /// - Returns: whether one was started.
     mutating func offer(to link: Link, now: Instant) -> Bool {
-        guard authors.contains(link.node), offers[link.id]?.isResting == true else { return false }
+        guard authors.contains(link.node), streams[link.id]?.isIdle == true else { return false }
         if let last = confirmedAt[link.node], now.since(last) < resendInterval { return false }
-        offers[link.id]?.begin()
+        streams[link.id]?.begin()
         return true
     }
 
     mutating func readNext(for link: Link, _ out: inout Output) {
-        if let page = offers[link.id]?.next(of: link.node) {
+        if let page = streams[link.id]?.next(of: link.node) {
             out.request(.readStream(link.id, page))
         }
     }
 
-    mutating func didRead(rest: StreamRequest?, for id: LinkID) { offers[id]?.read(rest: rest) }
+    mutating func didRead(rest: StreamRequest?, for id: LinkID) { streams[id]?.didRead(rest: rest) }
 
     /// Call this before sending a ping. On a multiplexed link an ordinary ping may overtake
     /// commits, so an ordered one is added.
     mutating func requestConfirmation(on link: Link, _ out: inout Output) {
-        if link.isMultiplexed, offers[link.id]?.isSent == true {
+        if link.isMultiplexed, streams[link.id]?.isSent == true {
             out.send(.ping(LinkMessage.orderedPing), to: link.id)
         }
-        offers[link.id]?.pinged()
+        streams[link.id]?.pinged()
     }
 
     mutating func confirmed(on link: Link, now: Instant) {
-        if offers[link.id]?.answered() == true { confirmedAt[link.node] = now }
+        if streams[link.id]?.receivedPong() == true { confirmedAt[link.node] = now }
     }
 }

@@ -6,10 +6,10 @@ internal import MeshReplication
 /// Queues the streams of commits for one peer. The store reads one chunk of one stream at a time.
 struct Outbox {
     private enum Phase {
-        case resting, reading
+        case idle, reading
     }
 
-    private var phase = Phase.resting
+    private var phase = Phase.idle
     private let isFair: Bool
     /// One queue for each scope if the outbox is fair, otherwise a single one.
     private var queues: [Scope?: [StreamRequest]] = [:]
@@ -20,16 +20,16 @@ struct Outbox {
     /// - Parameter isFair: whether scopes take turns. Streams of one scope always stay in order.
     init(isFair: Bool = false) { self.isFair = isFair }
 
-    var isEmpty: Bool { phase == .resting && turns.isEmpty }
+    var isEmpty: Bool { phase == .idle && turns.isEmpty }
 
     var isReading: Bool { phase == .reading }
 
     /// Appends streams, and returns how many were dropped at the limit. A later anti-entropy round
     /// finds those again.
-    mutating func add(_ more: [StreamRequest], limit: Int) -> Int {
-        let room = limit > count ? limit - count : 0
-        for stream in more.prefix(room) { insert(stream, isFirst: false) }
-        return more.count > room ? more.count - room : 0
+    mutating func add(_ streams: [StreamRequest], limit: Int) -> Int {
+        let capacity = limit > count ? limit - count : 0
+        for stream in streams.prefix(capacity) { insert(stream, isFirst: false) }
+        return streams.count > capacity ? streams.count - capacity : 0
     }
 
     /// Whether a backfill of a log is queued. The peer repeats its request in every round.
@@ -40,8 +40,8 @@ struct Outbox {
     }
 
     /// Gives the next turn to the first scope that has credit, and returns whether there is one.
-    mutating func prefer(_ hasRoom: (Scope?) -> Bool) -> Bool {
-        guard let index = turns.firstIndex(where: hasRoom) else { return false }
+    mutating func prefer(_ hasCredit: (Scope?) -> Bool) -> Bool {
+        guard let index = turns.firstIndex(where: hasCredit) else { return false }
         turns.insert(turns.remove(at: index), at: 0)
         return true
     }
@@ -53,7 +53,7 @@ struct Outbox {
     mutating func next(
         unless isRefused: (StreamRequest) -> Bool
     ) -> (stream: StreamRequest?, refused: Int) {
-        guard phase == .resting else { return (nil, 0) }
+        guard phase == .idle else { return (nil, 0) }
         var refused = 0
         while let key = turns.first, let stream = queues[key]?.removeFirst() {
             count -= 1
@@ -69,9 +69,9 @@ struct Outbox {
     }
 
     /// Ends a read, and puts the rest of its stream at the front of its queue.
-    mutating func read(rest: StreamRequest?) {
+    mutating func didRead(rest: StreamRequest?) {
         precondition(phase == .reading, "no read was in progress")
-        phase = .resting
+        phase = .idle
         if let rest { insert(rest, isFirst: true) }
     }
 
@@ -85,7 +85,7 @@ struct Outbox {
 
     /// System scopes go first: other records wait for the policies in them.
     private mutating func schedule(_ key: Scope?) {
-        let index = key?.isOfMesh == true ? turns.firstIndex { $0?.isOfMesh != true } : nil
+        let index = key?.isBuiltIn == true ? turns.firstIndex { $0?.isBuiltIn != true } : nil
         turns.insert(key, at: index ?? turns.endIndex)
     }
 }

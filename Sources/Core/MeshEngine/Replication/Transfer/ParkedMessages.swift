@@ -30,7 +30,7 @@ struct ParkedMessages {
 
     /// Returns the need of a parked message that `message` must not overtake: one of the same log,
     /// or of the same unknown author.
-    func holds(_ message: CommitsMessage) -> Need? {
+    func blockingNeed(_ message: CommitsMessage) -> Need? {
         entries.first { entry in
             entry.log == message.log || entry.need == .certificate(message.author.node)
         }?.need
@@ -49,13 +49,13 @@ struct ParkedMessages {
         return ready.map(\.ticket)
     }
 
-    mutating func takeLate(now: Instant, certificates: Duration, others: Duration) -> [Entry] {
-        func isLate(_ entry: Entry) -> Bool {
+    mutating func takeExpired(now: Instant, certificates: Duration, others: Duration) -> [Entry] {
+        func isExpired(_ entry: Entry) -> Bool {
             if case .certificate = entry.need { return now.since(entry.at) > certificates }
             return now.since(entry.at) > others
         }
-        let late = entries.filter(isLate)
-        if !late.isEmpty { entries.removeAll(where: isLate) }
-        return late
+        let expired = entries.filter(isExpired)
+        if !expired.isEmpty { entries.removeAll(where: isExpired) }
+        return expired
     }
 }

@@ -7,7 +7,7 @@ package import MeshReplication
 ///
 /// A paused log is not requested, and peers are asked not to send it. The other logs of its scope
 /// keep replicating. It resumes when its dependency arrives or its back-off ends.
-package struct LogWaits: Sendable {
+package struct PausedLogs: Sendable {
     package enum Cause: Hashable, Sendable {
         /// A dependency is missing, which replication will deliver.
         case waits(Dependency)
@@ -18,7 +18,7 @@ package struct LogWaits: Sendable {
     package struct Entry: Sendable {
         package let cause: Cause
         package let since: Instant
-        package let tries: Int
+        package let attempts: Int
         /// When the back-off ends.
         package let due: Instant
     }
@@ -43,28 +43,29 @@ package struct LogWaits: Sendable {
     package var all: [LogName: Entry] { entries }
 
     /// - Returns: false if the table is full, in which case every round requests the log again.
-    mutating func hold(_ log: LogName, _ cause: Cause, now: Instant) -> Bool {
+    mutating func pause(_ log: LogName, _ cause: Cause, now: Instant) -> Bool {
         let old = entries[log]
         guard old != nil || entries.count < limit else { return false }
         if let old, now < old.due {
             // A peer sent the log unrequested during the pause, which does not count as an attempt.
-            entries[log] = Entry(cause: cause, since: old.since, tries: old.tries, due: old.due)
+            entries[log] = Entry(
+                cause: cause, since: old.since, attempts: old.attempts, due: old.due)
             return true
         }
-        let tries = (old?.tries ?? 0) + 1
-        let pause: Duration
+        let attempts = (old?.attempts ?? 0) + 1
+        let delay: Duration
         switch cause {
-        case .waits: pause = Self.pause(tuning.first, tries, most: tuning.waitsMax)
-        case .blocked: pause = Self.pause(tuning.blockedFirst, tries, most: tuning.blockedMax)
+        case .waits: delay = Self.backOff(tuning.first, attempts, limit: tuning.waitsMax)
+        case .blocked: delay = Self.backOff(tuning.blockedFirst, attempts, limit: tuning.blockedMax)
         }
         entries[log] = Entry(
-            cause: cause, since: old?.since ?? now, tries: tries,
-            due: now.advanced(by: pause))
+            cause: cause, since: old?.since ?? now, attempts: attempts,
+            due: now.advanced(by: delay))
         return true
     }
 
-    private static func pause(_ first: Duration, _ tries: Int, most: Duration) -> Duration {
-        min(first * (1 << min(tries - 1, 16)), most)
+    private static func backOff(_ first: Duration, _ attempts: Int, limit: Duration) -> Duration {
+        min(first * (1 << min(attempts - 1, 16)), limit)
     }
 
     /// Resumes a log that has advanced, and the logs that were waiting for it.
@@ -72,30 +73,30 @@ package struct LogWaits: Sendable {
     /// - Returns: whether any of the latter resumed, so that they should be requested.
     mutating func advanced(_ log: LogName, to frontier: UInt64) -> Bool {
         entries[log] = nil
-        var freed = false
-        for (held, entry) in entries {
-            if case .waits(.place(log, let sequence)) = entry.cause, sequence <= frontier {
-                entries[held] = nil
-                freed = true
+        var hasResumed = false
+        for (waiting, entry) in entries {
+            if case .waits(.record(log, let sequence)) = entry.cause, sequence <= frontier {
+                entries[waiting] = nil
+                hasResumed = true
             }
         }
-        return freed
+        return hasResumed
     }
 
     /// Resumes logs after a policy, certificate or revocation has arrived.
     ///
     /// - Returns: whether any resumed, so that they should be requested.
-    mutating func free(where isFree: (LogName, Cause) -> Bool) -> Bool {
+    mutating func resume(where isReady: (LogName, Cause) -> Bool) -> Bool {
         let count = entries.count
-        entries = entries.filter { !isFree($0.key, $0.value.cause) }
+        entries = entries.filter { !isReady($0.key, $0.value.cause) }
         return entries.count != count
     }
 
-    func held(now: Instant) -> Set<LogName> {
+    func paused(now: Instant) -> Set<LogName> {
         Set(entries.filter { $0.value.due > now }.keys)
     }
 
-    func holds(_ log: LogName, now: Instant) -> Bool {
+    func isPaused(_ log: LogName, now: Instant) -> Bool {
         entries[log].map { $0.due > now } ?? false
     }
 }

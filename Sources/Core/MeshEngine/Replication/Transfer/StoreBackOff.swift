@@ -56,7 +56,7 @@ struct StoreBackOff {
     /// - Returns: false if there is no room for the log, which every round then fetches.
     mutating func hold(_ log: LogName, from link: LinkID, now: Instant) -> Bool {
         guard application.logs.count + system.logs.count < limit else { return holds(log) }
-        if log.scope.isOfMesh {
+        if log.scope.isBuiltIn {
             system.hold(log, from: link, now: now)
         } else {
             application.hold(log, from: link, now: now)
@@ -66,7 +66,7 @@ struct StoreBackOff {
 
     /// Each pause is twice as long as the last, until the store writes something between two.
     mutating func stored(_ log: LogName) {
-        if log.scope.isOfMesh { system.stored() } else { application.stored() }
+        if log.scope.isBuiltIn { system.stored() } else { application.stored() }
     }
 
     /// Ends the pauses whose time is up, and returns the links on which to retry.

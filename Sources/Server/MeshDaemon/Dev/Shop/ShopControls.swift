@@ -30,7 +30,7 @@ final class ShopControls: RequestHandler {
     private let network: DevNetwork
     private let office: HeadOffice
     private let tokens = Mutex<[String: String]>([:])
-    private let bodies = Allowance(total: 0) {}
+    private let bodies = Quota(total: 0) {}
 
     init(port: Int, supervisor: DevSupervisor, network: DevNetwork, office: HeadOffice) {
         (self.port, self.supervisor) = (port, supervisor)
@@ -47,8 +47,8 @@ final class ShopControls: RequestHandler {
     }
 
     func serve() async throws {
-        let connections = Connections(
-            known: Allowance(total: Self.connectionsMax) {}, strangers: Self.connectionsMax
+        let connections = ConnectionLimiter(
+            quota: Quota(total: Self.connectionsMax) {}, anonymousLimit: Self.connectionsMax
         ) {}
         try await HTTPServer(
             name: "meshd", handler: self, executor: globalConcurrentExecutor,
@@ -66,8 +66,8 @@ final class ShopControls: RequestHandler {
             return Admission(.respond(refusal), headers: Self.headers)
         }
         let terms = Acceptance(
-            limit: BodyLimit(bytes: 0), memory: Claim(on: bodies, for: ""), isUrgent: false
-        ) { (request: Request) -> Answer in .later { try await self.respond(to: request) } }
+            limit: BodyLimit(bytes: 0), memory: QuotaClaim(on: bodies, for: ""), isUrgent: false
+        ) { (request: Request) -> HandlerResult in .later { try await self.respond(to: request) } }
         return Admission(.accept(terms), headers: Self.headers)
     }
 
@@ -97,7 +97,7 @@ final class ShopControls: RequestHandler {
             case "/servers/\(node.name)/on": supervisor.start(node)
             case "/servers/\(node.name)/off": supervisor.crash(node)
             case "/wan/\(node.site)/on": network.restore(node.site)
-            case "/wan/\(node.site)/off": network.cut(node.site)
+            case "/wan/\(node.site)/off": network.disconnect(node.site)
             case "/offer": try await office.scheduleOffer(in: 20)
             default: continue
             }

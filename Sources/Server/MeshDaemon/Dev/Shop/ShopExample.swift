@@ -36,7 +36,7 @@ struct ShopExample {
             }
             for shop in shops {
                 let servers: [NodeClient] = nodes.filter { $0.site == shop }
-                    .map { $0.admin(patience: .seconds(2)) }
+                    .map { $0.admin(timeout: .seconds(2)) }
                 tasks.addTask { try await StockReporter(shop: shop, servers: servers).run() }
             }
             let supervisor = DevSupervisor(nodes: routed, layout: .shop)

@@ -17,10 +17,11 @@ enum ContentGroup: SettingGroup {
             help: "The number of releases to keep per channel ({range})."
         ) { $0.mesh.content.keep = $1 },
         .number(
-            "content.patience", default: Int(defaults.patience.components.seconds), in: 0...86_400,
+            "content.patience", default: Int(defaults.peerTimeout.components.seconds),
+            in: 0...86_400,
             unit: "seconds", traits: [.alias("content-activation-timeout")],
             help: "Seconds to wait for the site's other servers before activating a release."
-        ) { $0.mesh.content.patience = .seconds($1) },
+        ) { $0.mesh.content.peerTimeout = .seconds($1) },
         .text(
             "content.probe",
             help: "A shell command that checks a release. Exit code 0 means healthy."

@@ -24,17 +24,17 @@ enum LogGroup: SettingGroup {
         ) { settings, items in
             for item in items {
                 let sides: [String] = item.lowercased().split(separator: "=").map(String.init)
-                guard sides.count == 2, let part = LogCode.Part(rawValue: sides[0]),
+                guard sides.count == 2, let part = LogCode.Subsystem(rawValue: sides[0]),
                     let level = Logger.Level(rawValue: sides[1])
                 else {
-                    let parts: String = LogCode.Part.allCases.map(\.rawValue).joined(
+                    let parts: String = LogCode.Subsystem.allCases.map(\.rawValue).joined(
                         separator: ", ")
                     throw SettingsError(
                         description:
                             "log.parts: '\(item)' is not PART=LEVEL, such as links=debug (the parts are \(parts))"
                     )
                 }
-                settings.logLevels.ofParts[part] = level
+                settings.logLevels.bySubsystem[part] = level
             }
         },
         .text("log.format", default: "text", help: "The log format: text or json.") {

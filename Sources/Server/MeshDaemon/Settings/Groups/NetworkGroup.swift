@@ -32,9 +32,9 @@ enum NetworkGroup: SettingGroup {
             settings.mesh.seeds = seeds
         },
         .boolean(
-            "mesh.compression", default: defaults.packs,
+            "mesh.compression", default: defaults.compressesMessages,
             help: "Compress records and content on links to other sites (true or false)."
-        ) { $0.mesh.packs = $1 },
+        ) { $0.mesh.compressesMessages = $1 },
         .text(
             "mesh.proxy", traits: [.hasCredentials],
             help: "An HTTP CONNECT proxy for outgoing links, http://HOST:PORT."

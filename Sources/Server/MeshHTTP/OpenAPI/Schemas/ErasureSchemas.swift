@@ -12,14 +12,14 @@ enum ErasureSchemas {
             ]))
 
     static let preview: Schema = {
-        let place: Schema = .object(required: [
+        let position: Schema = .object(required: [
             "node": .text("The writer."), "life": .text("Its writer generation."),
             "sequence": .count("A sequence number in its log."),
         ])
         let matches: Schema = .object(required: [
             "scope": .text("The scope."), "keys": .count("Matching keys, including deleted ones."),
             "examples": .texts("The first few."),
-            "places": .list(place, "To be signed with the erasure."),
+            "places": .list(position, "To be signed with the erasure."),
             "holders": .count("Servers that hold the scope."),
             "too_old": .texts("Those that need an upgrade before they can erase."),
         ])

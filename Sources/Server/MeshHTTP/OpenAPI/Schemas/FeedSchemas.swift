@@ -75,7 +75,7 @@ enum FeedSchemas {
                 "salt": .text("The bytes that precede the key in that input, in hexadecimal."),
                 "targets": .list(erasedKey, "The erased keys."),
                 "before_ms": .count("Records written up to this time are erased."),
-                "places": .list(place, "Records up to these are erased, whatever their time."),
+                "places": .list(position, "Records up to these are erased, whatever their time."),
             ], required: ["domain", "salt", "targets", "before_ms", "places"]))
 
     private static let erasedKey: Schema = .object(
@@ -84,7 +84,7 @@ enum FeedSchemas {
             "prefix": .count("How many bytes of a key are hashed; absent for all."),
         ], required: ["hash"])
 
-    private static let place: Schema = .object(
+    private static let position: Schema = .object(
         [
             "author": .text("The server."), "life": .text("Its writer generation."),
             "sequence": .count("The last erased sequence number."),

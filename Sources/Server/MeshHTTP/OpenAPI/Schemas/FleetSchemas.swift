@@ -103,7 +103,7 @@ enum FleetSchemas {
                 ]) { $1 }))
     }()
 
-    static let why: Schema = .named(
+    static let diagnosis: Schema = .named(
         "Why",
         .versioned(
             required: [
@@ -125,7 +125,7 @@ enum FleetSchemas {
                 "error": .text("Why the last beacon could not be sent."),
                 "heard_seconds": .real("Seconds since the last beacon of another server."),
             ])
-        let stranger: Schema = .object(required: [
+        let rejectedHost: Schema = .object(required: [
             "host": .text("Its address."), "code": .text("Why it was rejected, as a code."),
             "reason": .text("The same in English."), "count": .count("How often."),
         ])
@@ -136,11 +136,11 @@ enum FleetSchemas {
                     "node": .text("The server."), "is_enabled": .flag("Whether multicast is on."),
                     "interfaces": .list(interface, "Interfaces that send beacons."),
                     "addresses": .list(address, "Dialled addresses."),
-                    "strangers": .list(stranger, "Rejected hosts."), "causes": lines,
+                    "strangers": .list(rejectedHost, "Rejected hosts."), "causes": lines,
                 ], optional: ["issues": issues]))
     }()
 
-    static let inquiryResult: Schema = ["anyOf": [status, why, discovery, logLines]]
+    static let inquiryResult: Schema = ["anyOf": [status, diagnosis, discovery, logLines]]
 
     private static let logLines: Schema = .named(
         "LogLines",
