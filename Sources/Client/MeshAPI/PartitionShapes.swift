@@ -102,8 +102,8 @@ public struct MissingRange: Codable, Sendable, Equatable {
 
     /// One line for an operator.
     public var message: String {
-        partition.map { "shard \($0) (\(range)) is unavailable: \(reason)" }
-            ?? "no shard covers the range \(range)"
+        partition.map { "partition \($0) (\(range)) is unavailable: \(reason)" }
+            ?? "no partition covers the range \(range)"
     }
 
     func write(to writer: inout JSONWriter) {

@@ -46,7 +46,7 @@ class Partitions(ConsoleTest):
         self.see("No conflicts.", "partial")
         self.visit("#/fleet")
         fleet.centres["p2"].stop()
-        self.see("This response is partial: shard p2 (8000-ffff) is unavailable")
+        self.see("This response is partial: partition p2 (8000-ffff) is unavailable")
         self.look("fleet-partial")
         self.visit("#/record/meshbridge?site=s1")
         self.type("key", "new")

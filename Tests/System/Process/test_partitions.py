@@ -431,7 +431,7 @@ class LostPartition(unittest.TestCase):
         for command in (["partition", "list"], ["check", "--fleet"]):
             result = p1.ctl(*command, check=False)
             self.assertEqual(result.returncode, 2)
-            self.assertIn("no shard covers the range 8000-ffff", result.stdout)
+            self.assertIn("no partition covers the range 8000-ffff", result.stdout)
 
         p3 = Server(fleet.sandbox, "p3")
         p1.ctl("partition", "add", f"p3={p3.address}", "--range=8000-ffff", "--keys=keys", "--out=p3.ticket")

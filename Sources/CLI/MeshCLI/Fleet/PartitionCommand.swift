@@ -69,7 +69,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 rows)
             for range in view.uncovered {
                 Console.paragraph(
-                    "! no shard covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
+                    "! no partition covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
                 )
             }
         }
