@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Keeps keys and values out of the planner's statistics, where they would survive an erasure.
-///
-/// This is no migration, so release 0.2.0 can still use the database.
+/// Keeps keys and values out of PostgreSQL's planner statistics, where samples would survive the
+/// erasure of their records. It leaves the schema version alone, so that 0.2.0 can still run.
 enum PlannerStatistics {
     /// `record.key` is last, because only its samples can take long to clear.
     private static let columns: [(table: String, name: String)] = [

@@ -8,7 +8,7 @@ package import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Stores a node's records and notes in PostgreSQL. `Standby` returns one that can be opened.
+/// Stores a node's records and local state in PostgreSQL. `Standby` returns one that can be opened.
 package struct PostgresBackend: StorageBackend {
     private let settings: PostgresSettings
     private let expected: ObservedLease
@@ -97,7 +97,8 @@ package struct PostgresBackend: StorageBackend {
         }
     }
 
-    /// A hosted database may deny the functions that this needs, which must not prevent the start.
+    /// Tells the store which database it is in, so that a restored copy reuses no receipt numbers.
+    /// A failure only causes a warning, because a hosted database may deny the query.
     private func identifyCopy(of store: Store) {
         do {
             let description: String = try Transaction.run(

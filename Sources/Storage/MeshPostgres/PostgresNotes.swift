@@ -70,7 +70,7 @@ final class PostgresNotes: NoteStore {
 
     func all(_ kind: NoteKind) throws -> [Note] {
         let notes = try lease.read { try cipher.read(kind, limit: .max, in: $0) }
-        if kind == .ticket { cacheExisting(notes.map(\.name), of: kind) }
+        if kind == .ticket { cacheExisting(notes.map(\.name), of: kind) }  // Join tickets
         return notes
     }
 

@@ -4,11 +4,10 @@ internal import MeshCore
 package import MeshStore
 internal import MeshTrust
 
-/// Deletes the rows of a server that has left the mesh, which no erasure would reach any more.
+/// Deletes the rows of a server that has left the mesh, since later erasures cannot reach them.
 package enum StoreRemoval {
-    /// The lease row and the identity notes stay, so that a standby learns of the departure.
-    ///
-    /// - Returns: The number of deleted rows.
+    /// Returns the number of deleted rows. The lease row and the stored identity are kept, so that
+    /// a standby learns that the server has left.
     package static func run(_ settings: PostgresSettings, for directory: DataDirectory) throws
         -> Int
     {
@@ -16,7 +15,7 @@ package enum StoreRemoval {
         let node: NodeID = try directory.identity().certificate.node
         let count: Int = try PostgresFailure.translating {
             try Transaction.run(.write, on: ConnectionPool(settings, size: 1)) { transaction in
-                // With a wrong URL, the number may be that of another departed server.
+                // This throws if the store belongs to another server, as it may with a wrong URL.
                 _ = try Standby.readLease(in: transaction, of: node, store: settings.store)
                 guard try SharedIdentity.hasLeft(in: transaction) else {
                     throw StoreError.unusable(

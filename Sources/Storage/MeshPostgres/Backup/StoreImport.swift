@@ -9,9 +9,9 @@ enum StoreImport {
         try TablePart.forEach(in: folder) { try insert($0, in: transaction) }
         let store: SQL = transaction.store
         transaction.queue("UPDATE holdfast.store SET holder = NULL WHERE store = \(store)")
-        // The original store may have continued after the backup. It may have closed its
-        // `HistoryGaps`, and a duplicate increment must not be cancelled twice. It may also have
-        // issued further receipt numbers.
+        // Drop two metadata entries, because the original store may have run on after the backup.
+        // With a stale `HistoryGaps` (missing counter history), a duplicate increment could be
+        // cancelled twice. With a stale `SeriesAllocator`, receipt numbers could be issued twice.
         transaction.queue(
             """
             DELETE FROM holdfast.mark

@@ -23,8 +23,8 @@ final class Connection: Sendable {
             try pq.require(PQenterPipelineMode(pq.handle) == 1)
             hasCancelledWait = .allocate(capacity: 1)
             hasCancelledWait.initialize(to: false)
-            // The warning has no SQLSTATE of its own and its text is translated, so its origin
-            // identifies it.
+            // Detect the warning about a cancelled wait by the server function that raised it
+            // (field "R"). It has no SQLSTATE of its own, and its text may be translated.
             PQsetNoticeReceiver(
                 pq.handle,
                 { flag, notice in
@@ -61,7 +61,6 @@ final class Connection: Sendable {
 
     private let socket: Mutex<Socket>
 
-    /// Connects with libpq's keywords.
     init(_ options: [String: String]) throws(PostgresFailure) {
         do { socket = Mutex(try Socket(options)) } catch { throw PostgresFailure(error) }
     }

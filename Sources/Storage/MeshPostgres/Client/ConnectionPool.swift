@@ -18,7 +18,6 @@ final class ConnectionPool: Sendable {
         permits = DispatchSemaphore(value: size)
     }
 
-    /// Runs `body` while it is entitled to one connection.
     func withPermit<T>(_ body: () throws -> T) throws -> T {
         guard permits.wait(timeout: .now() + .seconds(Self.waitSeconds)) == .success else {
             throw PostgresFailure(.overloaded, "all connections to the database are in use")

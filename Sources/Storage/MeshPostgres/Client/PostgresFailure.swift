@@ -72,7 +72,6 @@ struct PostgresFailure: Error {
         }
     }
 
-    /// Runs `body` and rethrows a failure of the database as a `StoreError`.
     static func translating<T>(_ body: () throws -> T) throws -> T {
         do { return try body() } catch let failure as PostgresFailure { throw failure.storeError }
     }

@@ -45,7 +45,6 @@ struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Senda
         pieces.append(.parameter(PQParameter(type: type.array, bytes: bytes)))
     }
 
-    /// Joins fragments with commas.
     static func list(_ fragments: [SQL]) -> SQL {
         fragments.dropFirst().reduce(fragments.first ?? "") { "\($0), \($1)" }
     }
@@ -75,7 +74,6 @@ struct SQLType {
     static let text = SQLType(scalar: 25, array: 1009)
 }
 
-/// A value that can be bound to a statement.
 protocol SQLValue {
     static var sqlType: SQLType { get }
     var sqlBytes: [UInt8]? { get }

@@ -28,8 +28,8 @@ final class Transaction {
 
     private final class Slot { var rows: [Row]? }
 
-    /// Every statement here is an index lookup or an ordered index scan. A table that is filling
-    /// has stale statistics, and the planner would otherwise scan or sort it.
+    /// Forces index scans, which suit every statement of the store. A growing table has stale
+    /// statistics, and the planner would otherwise scan or sort all of it.
     private static let plannerSettings: SQL = """
         set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
         set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
@@ -150,8 +150,8 @@ final class Transaction {
         let common: SQL =
             "SELECT \(Self.plannerSettings), set_config('lock_timeout', \(lockTimeout), true)"
         if mode == .read { return ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", common] }
-        // The idle timeout frees the lease row of a frozen process. Commits are always durable.
-        // A cancelled wait for a replica is reported only as a warning.
+        // The idle timeout unlocks the lease row if this process freezes. Commits are made durable.
+        // Warnings are enabled, because only a warning reports a cancelled wait for a replica.
         let idleTimeout: String = "\(leaseSeconds)s"
         let durability: SQL =
             mode == .upkeep

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The number of a store's transactions and the end of its feed, which change with every commit.
+/// A store's transaction count and last change feed position, which every commit updates.
 ///
-/// They are in a row of the metadata table `mark` whose name contains the number. An open snapshot
-/// keeps every old version of a row, and a lookup reads all versions of its key, so the key has to
-/// change too. The value is the end of the feed, followed by the term of the lease holder that
-/// wrote it.
+/// They are stored in one row of the metadata table `mark`. Its name is `commits/` and the count.
+/// Its value is the feed position and the writer's lease term. Each of these parts has 8 bytes. The
+/// name changes with each commit, because PostgreSQL keeps old row versions while a snapshot is
+/// open, and a lookup of a fixed name would have to read them all.
 struct CommitCounter: Sendable {
     private static let prefix: SQL = "'commits/'::bytea"
     private static let isCounterRow: SQL = "name > \(prefix) AND name < 'commits0'::bytea"
@@ -23,7 +23,7 @@ struct CommitCounter: Sendable {
 
     /// The end of the feed, given the result of `query` and two columns of the lease row.
     static func feedEnd(_ rows: [Row], term: Int, arrival: UInt64) -> UInt64 {
-        // A holder of release 0.2.0 ignores this counter, and keeps the lease row exact instead.
+        // If the terms differ, version 0.2.0 wrote last. It keeps the feed's end in the lease row.
         rows.first?.int(2) == term ? CommitCounter(rows).feedEnd : arrival
     }
 

@@ -179,7 +179,7 @@ final class Lease: Sendable {
         }
     }
 
-    /// Returns the number of committed transactions.
+    /// Renews the lease, and returns the store's number of committed transactions.
     private func renew(accepted: ClosedRange<Int>) throws -> Int {
         let current: LeaseState = state.withLock { $0 }
         let entry = fence(current, isLocking: true, accepted: accepted)
@@ -261,7 +261,8 @@ final class Lease: Sendable {
             if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
                 return
             }
-            // If this fails, or an overlay remains that 0.2.0 cannot read, the lease expires.
+            // If this fails, the lease simply expires. It is also left to expire while an `Overlay`
+            // exists, so that version 0.2.0, which cannot read one, does not take over.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """

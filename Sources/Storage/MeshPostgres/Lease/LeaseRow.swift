@@ -5,7 +5,7 @@
 /// The holder finds the row by its physical address, which skips the old versions that an open
 /// snapshot keeps. The index serves if the row has moved, as after `VACUUM FULL`.
 struct LeaseRow: Sendable {
-    /// How far `feedLimit` runs ahead. Feed positions follow the clock, and this is two seconds.
+    /// How far `feedLimit` runs ahead of the feed: two seconds, at 1024 positions per millisecond.
     private static let feedReserve: UInt64 = 2000 << 10
 
     let store: Int
@@ -13,8 +13,8 @@ struct LeaseRow: Sendable {
     let token: [UInt8]
     /// The row's `ctid`.
     var address: String
-    /// The row's `arrival`, which no feed position exceeds. Release 0.2.0 knows no `CommitCounter`,
-    /// and continues from there if it takes over.
+    /// An upper bound on change feed positions, stored in the column `arrival`. If version 0.2.0
+    /// takes over, it continues the feed from here, because it does not read the `CommitCounter`.
     var feedLimit: UInt64
 
     /// Selects true if this process holds the lease, false if not, and NULL without a row.

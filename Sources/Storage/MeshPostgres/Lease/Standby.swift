@@ -19,8 +19,6 @@ package struct Standby: Sendable {
     private let settings: PostgresSettings
     private let warn: @Sendable (String) -> Void
 
-    /// Nothing is connected yet.
-    ///
     /// - Parameter warn: Called with a problem that does not keep the store from opening.
     package init(_ settings: PostgresSettings, warn: @escaping @Sendable (String) -> Void) {
         (self.settings, self.warn) = (settings, warn)

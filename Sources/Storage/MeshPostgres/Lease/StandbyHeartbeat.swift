@@ -4,11 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshStore
 
-/// Tells the lease holder that a standby is alive, in a row of the metadata table `mark` with an
-/// expiry by the database's clock. The last row stays after its expiry, as evidence that the store
-/// has had a standby.
+/// Tells the lease holder that a standby is alive, through a row in the metadata table `mark`.
 ///
-/// The expiry is followed by a hash of the erasures that the standby has removed from its files.
+/// The row holds an 8-byte expiry time by the database's clock, and a hash of the erasures
+/// (permanent removals of records) that the standby has applied to its local files. The last row is
+/// kept after it expires, to show that the store once had a standby.
 struct StandbyHeartbeat {
     private static let isHeartbeat: SQL = "name > 'standby/'::bytea AND name < 'standby0'::bytea"
     private static let now: SQL = "extract(epoch FROM now())::bigint"
@@ -18,8 +18,8 @@ struct StandbyHeartbeat {
     private var lastSent: ContinuousClock.Instant?
     private var lastErased: ErasureMarks = [:]
 
-    /// Sends only after a renewal, because a process that waits for the lease of its crashed
-    /// predecessor is no standby.
+    /// Writes a heartbeat, but only after seeing the holder renew its lease. A process that merely
+    /// waits for its crashed predecessor's lease to expire must not count as a standby.
     mutating func sendIfDue(
         after observed: ObservedLease, erased: ErasureMarks, on pool: ConnectionPool
     ) throws {

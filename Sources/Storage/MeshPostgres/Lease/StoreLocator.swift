@@ -4,10 +4,10 @@ internal import Glibc
 internal import MeshCore
 internal import MeshStore
 
-/// Matches a data directory with its store, before the lease is taken.
+/// Finds a data directory's store in the database, migrates it, and imports any restored backup.
 ///
-/// Once the directory has seen its store, only the operator can allow an empty one. Otherwise a
-/// server would create its tables in a database that is about to be restored.
+/// If the directory has used a store before, only an operator can allow creating an empty one.
+/// Otherwise a server would create its tables in a database that is about to be restored.
 struct StoreLocator: Sendable {
     let directory: DataDirectory
     let node: NodeID

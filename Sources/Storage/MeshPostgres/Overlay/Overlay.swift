@@ -45,7 +45,8 @@ struct Overlay {
     /// The number with which the value of the entry `o` starts.
     private var number: SQL { "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint" }
 
-    /// The table `log` with its current values. A query must select this store's rows.
+    /// The table `log` with the overlay applied. Callers must filter it by store. An entry's value
+    /// is the frontier (8 bytes), the head's hash (32), the signature (64) and the commit header.
     var logs: SQL {
         """
         (SELECT store, number, scope, author, root, o.ctid AS entry,

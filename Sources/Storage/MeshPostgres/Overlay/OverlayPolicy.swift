@@ -33,7 +33,7 @@ struct OverlayPolicy {
 
     mutating func noteReset(isActive: Bool) { (self.isActive, logs) = (isActive, []) }
 
-    /// - Returns: Whether a new overlay follows the merge; nil if nothing is to change.
+    /// Returns true to begin or restart the overlay, false to end it, and nil to change nothing.
     mutating func check(horizon: Int?) -> Bool? {
         let isHeld: Bool = horizon != nil && horizon == lastHorizon
         (lastHorizon, commits) = (horizon, 0)

@@ -13,7 +13,7 @@ internal import MeshTrust
 /// tables, it calls `flush` first.
 final class ChangeWriter {
     var state: WriterState
-    /// The digest leaves that changed.
+    /// The Merkle tree leaves whose hashes have to be recomputed.
     private(set) var dirty: Set<LogSlot> = []
     private(set) var recordsRevoked = 0
     private(set) var losersDropped = 0
@@ -228,6 +228,7 @@ final class ChangeWriter {
         }
     }
 
+    /// Drops the cached heads of the log's family: all logs of the same node in the same scope.
     private func invalidateFamily(of log: LogName) { state.families[log.family] = nil }
 
     private func setHead(of log: LogName, to head: LogHead, signed: SignedHeader) {

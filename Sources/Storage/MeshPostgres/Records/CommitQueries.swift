@@ -6,7 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Reads commits, without their records.
+/// Reads commits (signed batches of records) from the table `batch`, without their records.
 struct CommitQueries {
     private static let columns: SQL = "scope, author, first, last, header, signature, proof, parity"
 

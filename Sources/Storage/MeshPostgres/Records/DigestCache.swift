@@ -10,7 +10,7 @@ final class DigestCache: Sendable {
         var logs: [Scope: ComparedLogs] = [:]
         var dirty: [Scope: Set<LogSlot>] = [:]
         var dirtyLeaves = 0
-        /// Every anti-entropy round lists scopes. Both are rebuilt when they are nil.
+        /// Cached lists of scopes, which every anti-entropy round needs. They are rebuilt when nil.
         var sorted: [Scope]?
         var directory: ScopeDirectory?
 

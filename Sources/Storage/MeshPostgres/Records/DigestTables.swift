@@ -26,6 +26,7 @@ struct DigestTables {
     /// A log as anti-entropy compares it.
     enum Summary: Sendable {
         case log(Scope, LogState)
+        /// A log without records, whose header lists the ends of a node's earlier logs.
         case lineageSummary(CommitHeader)
         case removed(LogName)
     }
@@ -58,7 +59,7 @@ struct DigestTables {
         ).map { try $0.map { LogSlot(try $0.log(), $0.unsigned(2)) } }
     }
 
-    /// The live records of leaves, without holes, ascending.
+    /// Reads the hashes of each leaf's live records in order, except records marked lost (holes).
     func records(in leaves: [LogSlot]) -> Deferred<[LogSlot: [(offset: UInt8, id: Digest)]]> {
         let span = DigestTree.leafSpan
         // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.
@@ -143,10 +144,10 @@ struct DigestTables {
         return removed + present
     }
 
-    /// The inner nodes to recompute, lowest first.
+    /// Returns the inner nodes to recompute, lowest first.
     ///
-    /// They include the leftmost node of each level, which a lower tree did not have, and reach
-    /// above leaves beyond the frontier, which nothing marks again when the frontier gets there.
+    /// The leftmost node of each level is always included, because the tree may have grown. Leaves
+    /// beyond the log's frontier count too, as they are not marked dirty again when it advances.
     private static func ancestors(of leaves: [UInt64], in log: LogName, frontier: UInt64) -> [Node]
     {
         let end = max(frontier, ((leaves.max() ?? 0) &+ 1) &* DigestTree.leafSpan)

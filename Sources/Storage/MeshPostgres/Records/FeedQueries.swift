@@ -5,7 +5,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Reads the change feed.
+/// Reads the change feed, which merges live records (`share IS NULL`) with notices that a key's
+/// record was removed. The column `arrival` holds the feed position of both.
 struct FeedQueries {
     let session: Session
 
@@ -40,11 +41,11 @@ struct FeedQueries {
             let name = KeyName(scope: scope, key: key)
             entries.append((name, .removed(name, at: FeedPosition(column: row.unsigned(2)))))
         }
-        let byteCount: Int = rows.reduce(0) { $0 + $1.bytes(4).count }
+        let byteCount: Int = rows.reduce(0) { $0 + $1.bytes(4).count }  // Column 4 is `bytes`.
         let isFull: Bool = rows.count == limit || byteCount >= StoreLimits.pageBytes
-        // Past the end of a full list, entries of the other list would overtake unread ones.
+        // If either query hit its limit, end the page at its last row, so that no entry is skipped.
         let end = min(
-            isFull ? rows.last?.unsigned(7) ?? 0 : .max,
+            isFull ? rows.last?.unsigned(7) ?? 0 : .max,  // Column 7 is `arrival`.
             notices.count == limit ? notices.last?.unsigned(2) ?? 0 : .max)
         entries.removeAll { $0.entry.position.column > end }
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))

@@ -5,8 +5,8 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Stores the evidence and the losing commits of forks. In a fork, an author has signed two commits
-/// for one sequence number.
+/// Stores what is known about forks, in which an author signed two commits for one sequence number:
+/// the conflicting headers (evidence), and the commits that lost (losers), named by their hash.
 struct ForkTables {
     let session: Session
 

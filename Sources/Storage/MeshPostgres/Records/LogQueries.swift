@@ -5,7 +5,8 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Reads the heads of logs and the evidence of forks.
+/// Reads the heads of logs, and the signed headers that prove forks. The column `author` holds a
+/// 32-byte node ID and an 8-byte little-endian writer generation. Each generation has its own log.
 struct LogQueries {
     struct End {
         let log: LogName
@@ -46,7 +47,7 @@ struct LogQueries {
         ).map { try $0.compactMap(verify) }
     }
 
-    /// Reads the heads of each node's logs in a scope. Every requested family has an entry.
+    /// Reads the heads of log families (all logs of a node in a scope). Each name gets an entry.
     func families(_ names: [LogFamilyID]) -> Deferred<[LogFamilyID: LogFamily]> {
         let members: SQL =
             "store = \(session.store) AND scope = u.scope AND author BETWEEN u.low AND u.high"

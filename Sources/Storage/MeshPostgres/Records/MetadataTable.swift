@@ -25,7 +25,8 @@ struct MetadataTable {
         ).map { $0.text(0) }.joined()
     }
 
-    /// Hashes, for each namespace, the entries `erased/SCOPE` that `Eraser.confirm` writes.
+    /// Returns a hash per namespace that changes whenever an erasure of records completes there. It
+    /// covers the entries `erased/SCOPE`, which `Eraser.confirm` writes.
     static func erasures(in transaction: Transaction) throws -> ErasureMarks {
         let rows: [Row] = try transaction.rows(
             """

@@ -46,7 +46,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     private let queue = DispatchQueue(label: "mesh.store.writer")
     private let writer = Mutex(Writer())
     private let overlayGate: OverlayGate = OverlayGate()
-    /// As of the last commit, for readers.
+    /// The revoked logs as of the last commit, cached for readers.
     private let revoked = Mutex(RevokedLogs())
 
     init(
@@ -80,7 +80,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     package func erasureMarks() throws -> ErasureMarks { try lease.read(MetadataTable.erasures) }
 
     package func haveStandbysErased() throws -> Bool {
-        // The standbys of an encrypted store keep no index.
+        // The standbys of an encrypted store keep no query index, so they have nothing to erase.
         if cipher != nil { return true }
         return try lease.read { transaction in
             let count: StandbyCount = try StandbyHeartbeat.count(

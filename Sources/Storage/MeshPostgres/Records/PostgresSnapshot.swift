@@ -7,7 +7,10 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// A store as one transaction sees it.
+/// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
+///
+/// A record is live while `gone` and `share` are NULL, and `arrival` is its change feed position. A
+/// summary is a log without records that lists the ends of a node's earlier logs.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs

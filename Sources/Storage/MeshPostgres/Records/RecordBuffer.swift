@@ -12,7 +12,7 @@ struct RecordBuffer {
         let key: [UInt8]
         let byteCount: Int
         var position: FeedPosition
-        /// Nil while the record is live.
+        /// When the record was superseded, its quota for undo, and its successor. Nil while live.
         var superseded: (at: FeedPosition, share: UndoShare, by: Dot)?
     }
 

@@ -111,7 +111,7 @@ struct RecordQueries {
         }
     }
 
-    /// The records that those in a range of a log have superseded.
+    /// Returns the records that were superseded by the records in `range` of `log`.
     func superseded(by log: LogName, _ range: ClosedRange<UInt64>) -> Deferred<[RecordRow]> {
         verified(
             where: """
@@ -121,7 +121,6 @@ struct RecordQueries {
                 """)
     }
 
-    /// The superseded records of a node in a scope.
     func superseded(of family: LogFamilyID) -> Deferred<[RecordRow]> {
         verified(
             where: """
@@ -145,7 +144,7 @@ struct RecordQueries {
         }
     }
 
-    /// Live records, other than counter cells, whose commit is lost.
+    /// Returns live records whose signed commit is lost, except the records of counters.
     func unproven(limit: Int) -> Deferred<[RecordRow]> {
         session.queue(
             """

@@ -6,10 +6,10 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// The responses to requests with an idempotency key.
+/// Stores the responses to requests with an idempotency key (`name`), to replay them to retries.
 ///
-/// This server's own are numbered from 1 upwards and its neighbours' from -1 downwards, so each
-/// kind evicts only its own oldest entries.
+/// This server's responses are numbered from 1 upwards. Those derived from neighbouring servers'
+/// records are numbered from -1 downwards, so that each kind evicts only its own oldest entries.
 struct ResponseTable {
     /// The last numbers that were assigned, as magnitudes.
     struct Counters {
@@ -46,7 +46,7 @@ struct ResponseTable {
         ).map { $0.reduce(into: [:]) { $0[names[$1.int(0) - 1]] = Self.decode($1.bytes(1)) } }
     }
 
-    /// The oldest of this server's own responses, once older ones have been dropped.
+    /// Returns this server's oldest retained response, or nil if none has been evicted yet.
     func oldest() -> Deferred<IdempotencyEntry?> {
         session.queue(
             """
@@ -92,7 +92,7 @@ struct ResponseTable {
             """)
     }
 
-    /// Receipts of a large batch repeat their author; PostgreSQL compresses such values.
+    /// Encodes a response. Authors are repeated in full, because PostgreSQL compresses long values.
     private static func encode(_ response: IdempotencyEntry) -> [UInt8] {
         var writer = WireWriter()
         func write(_ dots: [Dot]) {

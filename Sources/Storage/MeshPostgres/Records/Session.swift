@@ -13,9 +13,8 @@ final class Session {
     let trust: TrustDirectory
     let mesh: MeshID
     private let cipher: StorageCipher?
-    /// Corrupt rows that were read.
     var corruptItems: Set<CorruptItem> = []
-    /// It is nil if the store is known to have no overlay.
+    /// Newer values of busy rows, kept apart during long snapshots. Nil if there are none.
     var overlay: Overlay?
 
     init(_ transaction: Transaction, trust: TrustDirectory, cipher: StorageCipher?) {

@@ -7,7 +7,7 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Reads a store without its lease, on a connection of its own.
+/// Lets a standby process read a store while another process holds the lease.
 final class StandbyReader: StandbyStore {
     let site: String
     private let pool: ConnectionPool

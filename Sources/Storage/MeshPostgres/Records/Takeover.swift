@@ -6,12 +6,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Records the start of a new process, inside the transaction that takes the lease.
+/// Records the start of a new process, inside the transaction that takes the lease. The column
+/// `seal` is the encryption key's ID, `life` the writer generation, and `arrival` the feed's end.
 struct Takeover {
     let session: Session
     let node: NodeID
     let settings: PostgresSettings
-    /// The ID of the key that encrypts the records.
     let keyID: Digest?
 
     /// Creates the store if needed, locks its row, and records the start of a new process.

@@ -15,7 +15,7 @@ struct WriteBuffer {
     /// By their first sequence number; a nil value deletes the commit.
     var commits: [LogSlot: HeldCommit?] = [:]
     var heads: [LogName: (head: LogHead, signed: SignedHeader)] = [:]
-    var notices: [Notice: FeedPosition] = [:]
+    var notices: [Notice: FeedPosition] = [:]  // Change feed entries for removed records.
     /// By how much the number of live records changes.
     var liveCounts: [Scope: Int] = [:]
     var responses: [(name: String, answer: IdempotencyEntry)] = []
@@ -69,7 +69,7 @@ struct WriteBuffer {
             """)
     }
 
-    /// Every row is offered a new number, which only a new log takes.
+    /// Upserts the heads of logs. A new log gets an unused number; an existing one keeps its own.
     private func writeHeads(_ session: Session, lastNumber: inout Int) {
         if heads.isEmpty { return }
         let numbers = (0..<heads.count).map { [lastNumber] in lastNumber + 1 + $0 }

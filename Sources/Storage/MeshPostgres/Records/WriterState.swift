@@ -14,8 +14,8 @@ struct WriterState: Sendable {
     var logNumber: Int
     var responses: ResponseTable.Counters
     var undo: UndoLedger
-    var families: [LogFamilyID: LogFamily] = [:]
-    /// It is nil while there is no `Overlay`.
+    var families: [LogFamilyID: LogFamily] = [:]  // Cached log heads, by node and scope.
+    /// The row name prefix of the `Overlay`, which exists only while a long snapshot is open.
     var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
