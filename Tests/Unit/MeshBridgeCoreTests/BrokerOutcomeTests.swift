@@ -3,6 +3,7 @@
 import MeshBridgeCore
 import Testing
 
+/// Tests how RabbitMQ's confirms are matched to messages. Tags number the messages from 1.
 @Suite struct PublisherConfirmsTests {
     @Test func `a cumulative confirm preserves earlier rejections and returns`() {
         var confirms = PublisherConfirms()
@@ -19,6 +20,8 @@ import Testing
     }
 }
 
+/// Tests how Kafka's delivery reports become outcomes of events. A nil outcome means that the event
+/// is resent, and suspects are resent one at a time to find the invalid one.
 @Suite struct ProduceRoundTests {
     private func outcomes(of round: ProduceRound, count: Int) -> [DeliveryOutcome?] {
         var report = SendReport(count: count)

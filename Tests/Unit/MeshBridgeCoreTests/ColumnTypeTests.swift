@@ -3,9 +3,12 @@
 import MeshBridgeCore
 import Testing
 
+/// The PostgreSQL sink can copy JSON fields into typed columns, and must never round them.
+/// `input(for:)` returns the text to store, or nil if the column cannot hold the value exactly.
 @Suite struct ColumnTypeTests {
     @Test func `a number is accepted only if the column holds it without loss`() {
         let price = ColumnType.fixed(precision: 3, scale: 2)
+        // Try -11 to 11 in steps of 0.025, in exponent notation and with trailing zeros.
         for thousandths in stride(from: -11_000, through: 11_000, by: 25) {
             let integer: String? = thousandths % 1000 == 0 ? String(thousandths / 1000) : nil
             let fits: Bool = thousandths % 10 == 0 && abs(thousandths) < 10_000

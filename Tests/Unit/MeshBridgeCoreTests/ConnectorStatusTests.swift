@@ -10,6 +10,11 @@ private func status(of instance: String) -> ConnectorStatus {
     return status
 }
 
+/// Processes with the same bridge name share two status records: the primary for the active process
+/// and the secondary for a standby. Two active processes must be reported as duplicates.
+///
+/// A process reports every 15 seconds, and `phase` starts the second process at each point of that
+/// cycle. A process counts as dead after 45 silent seconds, so the tests wait for 47.
 @Suite struct StatusClaimTests {
     /// Simulates bridge processes that each read and write the shared status records once a second.
     private struct Site {
@@ -63,6 +68,7 @@ private func status(of instance: String) -> ConnectorStatus {
         site.run(["a": .active, "b": .active], seconds: 5)
         #expect(site.sawDuplicate == ["a", "b"])
         site.run(["a": .active, "b": .active], seconds: 150)
+        // Each writes only its ten periodic reports, instead of fighting over the record.
         #expect(site.primary?.duplicate != nil && site.primaryWriters.count <= 20)
         site.run(["a": .active], seconds: 47)
         #expect(site.primary?.instance == "a" && site.primary?.duplicate == nil)
@@ -86,6 +92,8 @@ private func status(of instance: String) -> ConnectorStatus {
     }
 }
 
+/// Tests how a connector handles operators' requests. They stay stored and are read repeatedly, but
+/// each must take effect only once. The runner is the task that moves the connector's data.
 @Suite struct ConnectorConditionTests {
     @Test func `a pause is confirmed only once the runner has noticed it`() {
         var condition = ConnectorCondition(status(of: "a"))
@@ -99,6 +107,7 @@ private func status(of instance: String) -> ConnectorStatus {
 
     @Test func `a stored resume does not end a later pause`() {
         var condition = ConnectorCondition(status(of: "a"))
+        // The connector pauses itself twice, and reads the same request each time.
         for expected in [nil, "refusals"] {
             condition.selfPauseReason = "refusals"
             condition.receive([ConnectorRequest(id: "1", action: .resume)])

@@ -56,17 +56,22 @@ private struct Model {
     }
 }
 
+/// Tests a sink's retry logic against a target that confirms, defers or refuses each event. A
+/// refused event becomes a dead letter, but ten refusals in a row pause the queue, because the
+/// fault is then probably in the settings. Order must be kept within each scope.
 @Suite struct DeliveryQueueTests {
     private static let windows: [SendWindow] = [.batch, .onePerScope]
 
     @Test func `every event is confirmed once and in order, or is a dead letter`() {
         for seed in UInt64(0)..<100 {
             var state = seed
+            // A linear congruential generator makes each seed reproducible.
             func random(_ bound: Int) -> Int {
                 state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
                 return Int(state >> 33) % bound
             }
             var model = Model(window: Self.windows[random(2)], scopes: 1 + random(4))
+            // Of 200 events, up to five runs are invalid. Some are long enough to cause a pause.
             let bad = Set((0..<random(6)).flatMap { _ in (random(200)..<200).prefix(random(25)) })
             var next = 0
             while next < 200 {
@@ -75,6 +80,7 @@ private struct Model {
                 next = batch.upperBound
                 for _ in 0..<20 {
                     let isDone = model.run(seconds: 600) { number, _ in
+                        // 10% of the attempts lose the connection, and 20% are deferred.
                         switch random(10) {
                         case 0: nil
                         case 1, 2: .deferred("full")
@@ -99,6 +105,8 @@ private struct Model {
             for rate in [1, 20, 500] {
                 var (model, backlog, last) = (Model(window: window), 0.0, Duration.zero)
                 model.load(0..<1000)
+                // The target buffers 20 events and consumes `rate` per second. Allow 10% extra
+                // time.
                 model.run(seconds: 1100 / rate + 1) { _, now in
                     backlog = max(0, backlog - (now - last) / .seconds(1) * Double(rate))
                     last = now
@@ -139,7 +147,9 @@ private struct Model {
                 model.load(batch)
                 model.run(seconds: 3600) { _, _ in .refused("bad signature") }
             }
+            // The first two batches ended before the tenth refusal, so they became dead letters.
             #expect(model.queue.pauseReason != nil && model.deadLetters.count == 4)
+            // The secret is fixed. A paused queue tries again within 300 seconds.
             model.run(seconds: 310) { _, _ in .confirmed }
             #expect(model.confirmed == Array(0..<200))
             #expect(model.queue.pauseReason == nil && model.deadLetters.isEmpty)

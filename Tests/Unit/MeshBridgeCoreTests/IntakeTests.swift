@@ -3,6 +3,8 @@
 import MeshBridgeCore
 import Testing
 
+/// Tests `IntakeQueue`, which stores each message from a broker as a record or, if it is refused,
+/// as a dead letter. After ten dead letters in a row it pauses. The tests play the caller's part.
 @Suite struct IntakeTests {
     /// Returns a queue of messages whose topics are their keys. Those ending in `?` are refused.
     private func makeQueue(_ topics: [String], concurrency: Int = 1, batches: Bool = false)
@@ -18,6 +20,7 @@ import Testing
         return intake
     }
 
+    /// Stores dead letters until the queue pauses or is empty, and returns their number.
     private func storeLetters(_ intake: inout IntakeQueue, areNew: Bool = true) -> Int {
         var count = 0
         while case .storeLetter? = intake.next() {
@@ -30,6 +33,7 @@ import Testing
     @Test(arguments: [1, 3])
     func `each key's messages become durable once and in order`(concurrency: Int) {
         let topics = ["a", "b", "a", "c", "b", "a", "c", "b"]
+        // Try every subset of refused messages, as a bit mask. A message's body is its position.
         for refused in 0..<(1 << topics.count) {
             var (intake, durable) = (makeQueue(topics, concurrency: concurrency), [Int]())
             while let step = intake.next() {
@@ -82,6 +86,7 @@ import Testing
     }
 
     @Test func `a source needs write grants for its records and its dead letters`() throws {
+        // A grant is NAMESPACE:RIGHT[:PREFIX]. Every right but "r" allows writing.
         try WriteGrants(["own:w", "prices:a:eu/"]).require(target: "prices", letters: "own")
         try WriteGrants(["*:w"]).require(target: nil, letters: "own")
         for grants in [["*:r", "own:w"], ["prices:w", "own:r"]] {

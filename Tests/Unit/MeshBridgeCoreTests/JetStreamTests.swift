@@ -4,9 +4,12 @@ import MeshAPI
 import MeshBridgeCore
 import Testing
 
+/// Tests the logic of the NATS connectors without a server. To keep order in a stream that can fill
+/// up, a sink chains its messages: each names the id of the previous one as a condition.
 @Suite struct JetStreamTests {
     private let full = StreamResponse.failed(code: 10_077, reason: "full")
 
+    /// Returns the ordering state for a stream that refuses new messages when it is full.
     private func limited(replicas: Int64) -> StreamOrdering {
         var (ordering, stream) = (StreamOrdering(), StreamState())
         (stream.refusesWhenFull, stream.replicas) = (true, replicas)
@@ -33,12 +36,14 @@ import Testing
             let outcome = try ordering.outcome(of: broken, after: previous, id: "a")
             #expect(outcome == nil && ordering.isChained)
         }
+        // If the previous message was stored, another publisher must have broken the chain.
         _ = try ordering.outcome(of: broken, after: .stored(sequence: 2), id: "a")
         #expect(ordering.window == .onePerScope)
     }
 
     @Test func `a retry to a replicated stream gets a new id only after a refusal`() throws {
         var ordering = limited(replicas: 3)
+        // A duplicate with sequence 0 means that the server knows the id but has stored nothing.
         let outcome = try ordering.outcome(of: .duplicate(sequence: 0), after: nil, id: "a")
         #expect(outcome != .confirmed)
         #expect(ordering.messageID(for: "a") == "a")
@@ -49,6 +54,7 @@ import Testing
 
     @Test func `messages that other consumers may have taken do not count as lost`() {
         var stream = StreamState()
+        // This work queue starts at message 10, so a reader at 5 has missed 6 to 9.
         (stream.first, stream.subjects, stream.removesConsumed) = (10, ["a.>"], true)
         #expect(stream.dropped(after: 5, filter: "a.>") == 4)
         #expect(stream.dropped(after: 9, filter: nil) == 0)

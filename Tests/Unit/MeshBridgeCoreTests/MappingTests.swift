@@ -5,9 +5,11 @@ import MeshAPI
 import MeshBridgeCore
 import Testing
 
+/// Tests how a source's settings turn a broker's message into a write to the mesh.
 @Suite struct MappingTests {
     private let here = BridgeIdentity(meshID: "here", site: "hq", bridge: "a")
 
+    /// Maps a message with a fixed topic and header, using a source with the YAML `options`.
     private func map(_ body: String, with options: String, id: String? = nil) throws -> MappedWrite?
     {
         let source = "type: mqtt, url: 'mqtt://a', topic: '#', namespace: prices, \(options)"
@@ -34,6 +36,7 @@ import Testing
     ])
     func `an unusable message is refused`(body: String, options: String) throws {
         let error = #expect(throws: BridgeError.self) { try map(body, with: options) }
+        // An error in the settings would start with a line number. This must be about the message.
         #expect(error?.description.hasPrefix("line") == false)
     }
 
@@ -44,6 +47,7 @@ import Testing
             let encoder = CloudEventEncoder(BridgeIdentity(meshID: mesh, site: "", bridge: ""))
             return String(decoding: encoder.encode(Delivery(event)), as: UTF8.self)
         }
+        // Own events are recognized even if they are too deep to parse, or were reformatted.
         let deepest = String(repeating: "[", count: 32) + String(repeating: "]", count: 32)
         #expect(try map(encoded(deepest, by: "here"), with: "key: a") == nil)
         #expect(try map(" " + encoded("1", by: "here"), with: "key: a") == nil)

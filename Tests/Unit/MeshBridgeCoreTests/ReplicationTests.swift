@@ -3,6 +3,8 @@
 import MeshBridgeCore
 import Testing
 
+/// Tests how the PostgreSQL source decodes logical replication, and resumes it from a checkpoint.
+/// In the model, the snapshot is at WAL position (LSN) 5, and transactions commit at 10, 20 and 30.
 @Suite struct ReplicationTests {
     private typealias Position = ReplicationCheckpoint.Position
 
@@ -63,6 +65,8 @@ import Testing
     func `a diverged transaction history requires a snapshot`(commit: LSN) throws {
         var stored = start
         _ = try run(&stored, slot: 5, size: 1, crash: nil)
+        // A restored database sends another transaction just before, at or after the last known
+        // one.
         let resumed = try resume(stored, slot: 5)
         #expect(throws: SnapshotNeeded.otherHistory) {
             var cursor = resumed
@@ -73,6 +77,8 @@ import Testing
     }
 
     @Test func `an update message is decoded, unless it is truncated or too long`() throws {
+        // After the WAL header: an update (U) of relation 7, whose old key (K) is one null (n). The
+        // new row (N) has two columns: the text (t) "5", and an unchanged value (u).
         let header = "w" + String(repeating: "\0", count: 24)
         let bytes = Array("\(header)U\0\0\0\u{7}K\0\u{1}nN\0\u{2}t\0\0\0\u{1}5u".utf8)
         guard case .change(let change) = try ReplicationMessage(bytes) else {

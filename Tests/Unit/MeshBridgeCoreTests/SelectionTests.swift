@@ -3,6 +3,8 @@
 import MeshBridgeCore
 import Testing
 
+/// Tests which messages a source's `filter` accepts, and which fields identify their records.
+/// 9007199254740993 is 2^53 + 1, which a comparison as Double would confuse with 2^53.
 @Suite struct SelectionTests {
     private func mapping(_ options: String) throws -> Mapping {
         let source = "type: mqtt, url: 'mqtt://a', topic: '#', namespace: prices, \(options)"
@@ -41,6 +43,8 @@ import Testing
         #expect(write == MappedWrite(namespace: "prices", site: "s1", key: "7", effect: .delete))
     }
 
+    /// A CloudEvent in binary mode has its attributes in headers, whose prefix depends on the
+    /// broker.
     @Test(arguments: ["", "ce-", "ce_", "cloudevents_", "cloudevents:"])
     func `a binary event is identified by source and id, and keeps its key`(prefix: String) throws {
         func write(from source: String, position: String) throws -> MappedWrite? {

@@ -4,12 +4,14 @@ import MeshAPI
 import MeshBridgeCore
 import Testing
 
+/// Parses a bridge configuration that has two fixed lines followed by `connectors`.
 func settings(_ connectors: String) throws -> BridgeSettings {
     try BridgeSettings(
         yaml: "name: shop\nmesh: {url: 'http://127.0.0.1:7373', token_file: token}\n" + connectors,
         directory: "/etc/bridge")
 }
 
+/// Tests the parsing of the bridge's YAML configuration, and the retry back-off.
 @Suite struct SettingsTests {
     @Test func `settings resolve relative paths, and derive grants and skipped sources`() throws {
         let all = try settings(
@@ -25,6 +27,8 @@ func settings(_ connectors: String) throws -> BridgeSettings {
         #expect(all.mesh.tokenFile == "/etc/bridge/token")
         #expect(all.metrics?.host == "::1")
         #expect(all.grants == ["_mesh:r", "meshbridge:w", "orders:r", "prices:w"])
+        // To avoid a loop, a sink skips the writes of sources on its own broker, unless `echo` is
+        // set.
         #expect(all.sinks.map(all.sourcesEchoed) == [["in"], [], []])
     }
 

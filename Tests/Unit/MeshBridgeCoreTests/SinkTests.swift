@@ -16,6 +16,8 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
     FeedEvent(type: type, id: id, scope: "menu@site/s1", namespace: "menu", site: "s1")
 }
 
+/// Tests how a sink selects, routes and encodes change feed events, and stores its feed position
+/// (its progress). A snapshot resends all current values between `reset` and `complete` markers.
 @Suite struct SinkTests {
     @Test func `writes from the sink's own broker are skipped, except in a snapshot`() {
         var planner = DeliveryPlanner(skippedOrigins: ["own"])
@@ -67,6 +69,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
             try settings("sinks: {a: {type: mqtt, url: 'mqtt://a', namespaces: a, \(more)}}")
                 .sinks[0].filter
         }
+        // A new sink saves its settings once. After that, moving only the cursor needs no save.
         var first = SinkProgress(FeedProgress(), filter: try filter("start: now"))
         #expect(first.request.start == .now && first.request.progress == nil)
         first.advance(by: FeedProgressUpdate(cursor: "1"), isCaughtUp: true)
@@ -76,6 +79,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
         #expect(!first.needsSaving)
         #expect(first.request.progress == FeedProgress(cursor: "2"))
 
+        // It restarts with a changed `snapshot` setting, which asks the feed for a reset.
         var second = SinkProgress(first.progress, filter: try filter("snapshot: 2"))
         second.advance(by: FeedProgressUpdate(cursor: "3"), isCaughtUp: false)
         #expect(second.request.reset == true)
@@ -97,6 +101,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
         var (journal, progress) = try load()
         var sizes: [Int] = []
         for step in 0..<60 {
+            // Two of the updates are too large for one record.
             let entries = (0..<(step % 25 == 12 ? 300 : 1)).map { number -> (String, String?) in
                 ("\(step)-\(number)", String(repeating: "x", count: 200))
             }
@@ -105,6 +110,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
             let before = progress
             progress.advance(by: update)
             let records = try journal.records(for: update, of: progress, nonce: "n\(step)")
+            // A crash before any of these writes must leave the previous progress readable.
             for (key, value) in records {
                 #expect(try load().1 == before)
                 #expect(value.count <= 64 << 10)
@@ -113,8 +119,9 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
             sizes.append(records.count)
             journal.finishWriting(succeeded: true)
             #expect(try load().1 == progress)
-            if step == 40 { journal = try load().0 }
+            if step == 40 { journal = try load().0 }  // Simulate a restart.
         }
+        // Some saves spanned several records, but most were incremental and needed only one.
         #expect(sizes.max() ?? 0 > 2)
         #expect(sizes.count { $0 > 1 } < 8)
     }

@@ -104,13 +104,13 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
 
     /// Accepts RFC 3339 within PostgreSQL's limits: whole microseconds, and no leap second.
     private static func isTimestamp(_ text: ArraySlice<UInt8>) -> Bool {
-        let clock = text.dropFirst(10).prefix(9)
+        let clock = text.dropFirst(10).prefix(9)  // It follows "YYYY-MM-DD".
         guard isDate(text.prefix(10)),
             let time = numbers(in: clock, pattern: "T00:00:00")
                 ?? numbers(in: clock, pattern: " 00:00:00"),
             time[0] < 24, time[1] < 60, time[2] < 60
         else { return false }
-        var zone = text.dropFirst(19)
+        var zone = text.dropFirst(19)  // It follows "YYYY-MM-DDThh:mm:ss".
         if zone.first == UInt8(ascii: ".") {
             let fraction = zone.dropFirst().prefix(while: isDigit)
             guard (1...9).contains(fraction.count),
@@ -120,6 +120,6 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         }
         let offset = numbers(in: zone, pattern: "+00:00") ?? numbers(in: zone, pattern: "-00:00")
         guard let offset else { return zone.elementsEqual("Z".utf8) }
-        return offset[0] < 16 && offset[1] < 60
+        return offset[0] < 16 && offset[1] < 60  // PostgreSQL's largest offset is 15:59.
     }
 }

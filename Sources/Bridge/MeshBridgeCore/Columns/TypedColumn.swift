@@ -20,7 +20,7 @@ package struct TypedColumn: Sendable {
     /// Suppresses the warning that no value has this field.
     let isOptional: Bool
 
-    /// Changes whenever the column's contents would.
+    /// A hash of the column's definition. If it changes, the column must be filled again.
     package var fingerprint: String { Fingerprint.of([name, "\(type)", "\(path)"]) }
 
     static func read(_ section: inout Section) throws -> [TypedColumn] {

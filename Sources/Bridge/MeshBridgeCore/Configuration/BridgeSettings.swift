@@ -158,7 +158,7 @@ package struct SinkSettings: Sendable {
     package let type: String
     package let target: SinkTarget
     package let filter: FeedFilter
-    let echoes: Bool
+    let echoes: Bool  // Whether the sink also publishes writes that came from its own broker.
 
     init(_ section: inout Section, name: String, stateNamespace: String) throws {
         self.name = name

@@ -14,7 +14,6 @@ package struct Broker: Sendable {
         package var authority: String { (host.contains(":") ? "[\(host)]" : host) + ":\(port)" }
     }
 
-    /// The URL schemes of a protocol, with their default ports.
     struct Schemes {
         static let http = Schemes(plain: ("http", 80), tls: ("https", 443))
         static let nats = Schemes(plain: ("nats", 4222), tls: ("tls", 4222))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package struct KafkaSettings: Sendable {
-    /// The properties on which the delivery guarantee depends.
+    /// Users cannot set these properties, because the delivery guarantee depends on them.
     private static let reserved = [
         "acks", "request.required.acks", "enable.idempotence", "enable.auto.commit",
         "enable.auto.offset.store", "delivery.report.only.error", "transactional.id",

@@ -6,7 +6,7 @@ internal import MeshQuery
 internal import MeshYAML
 
 extension Mapping {
-    /// - Parameter separator: divides the levels of a topic.
+    /// Reads the settings that turn a source's messages into writes. `separator` splits topics.
     init(_ section: inout Section, separator: Unicode.Scalar, stateNamespace: String) throws {
         self.separator = separator
         namespace = try section.required("namespace") { text in
@@ -69,7 +69,7 @@ extension Mapping {
         }
     }
 
-    /// A scalar is text unless it has no quotes and is null, a Boolean or a JSON number.
+    /// Converts YAML to JSON. Scalars become strings, except unquoted nulls, Booleans and numbers.
     private static func json(_ node: YAMLNode) throws -> [UInt8] {
         func enclose(_ items: [[UInt8]], in brackets: String) -> [UInt8] {
             var bytes = Array(brackets.utf8)

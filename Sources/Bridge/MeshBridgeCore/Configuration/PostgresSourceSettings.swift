@@ -23,7 +23,7 @@ package struct PostgresSourceSettings: Sendable {
         publication = try section.optional("publication", parse: Self.name)
         walWarningBytes =
             UInt64(try section.integer("wal_warning_mib", in: 1...1 << 24, default: 1024)) << 20
-        _ = try section.text("snapshot")
+        _ = try section.text("snapshot")  // This label only affects `version`.
         version = section.fingerprint(ignoring: [
             "url", "username", "password_file", "ca_file", "cert_file", "key_file", "ack",
             "concurrency", "wal_warning_mib",
@@ -35,7 +35,6 @@ package struct PostgresSourceSettings: Sendable {
         return text
     }
 
-    /// The topic of the source's messages.
     package var topic: String { "\(schema).\(table)" }
 
     func selection(from table: SourceTable) -> [SourceTable.Column] {
@@ -76,6 +75,7 @@ package struct ReplicationNames: Sendable {
     }
 
     package static func slot(of source: String, identity: BridgeIdentity) -> String {
+        // The name fits PostgreSQL's 63 bytes, and ends in the client name's 12-digit hash.
         "\(stem(identity.bridge, source).prefix(50))_\(identity.clientName(of: source).suffix(12))"
     }
 

@@ -71,7 +71,6 @@ struct Section {
         }
     }
 
-    /// Returns a hash of all settings except the ignored ones.
     func fingerprint(ignoring ignored: Set<String>) -> String {
         let entries = names.filter { !ignored.contains($0) }.sorted().compactMap(entry)
         return Fingerprint.of(entries.flatMap { [$0.key, $0.value] }.map(Self.content))
@@ -141,7 +140,6 @@ struct Section {
         return try checking(name) { try parse(text) }
     }
 
-    /// Reads a value of any structure.
     mutating func tree<Value>(_ name: String, parse: (YAMLNode) throws -> Value) throws -> Value? {
         try value(name).map { node in try checking(name) { try parse(node) } }
     }

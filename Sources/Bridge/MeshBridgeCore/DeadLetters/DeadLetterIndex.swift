@@ -51,7 +51,7 @@ package struct DeadLetterIndex: Sendable {
         if idsByRecord[record]?.isEmpty == true { idsByRecord[record] = nil }
     }
 
-    /// Ids without a letter come last.
+    /// Sorts ids by the arrival of their letters. Ids without a letter come last.
     package func inArrivalOrder(_ ids: [String]) -> [String] {
         ids.compactMap { entries[$0]?.letter }.sorted { $0.arrived(before: $1) }.map(\.id)
             + ids.filter { entries[$0] == nil }

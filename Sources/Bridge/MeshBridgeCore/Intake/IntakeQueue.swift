@@ -86,8 +86,8 @@ package struct IntakeQueue: Sendable {
         dropWritten()
     }
 
-    /// Unless it is skipped, the blocking message gets another attempt. If that is refused too, it
-    /// becomes a dead letter, so that bad messages cannot stop an unattended source for good.
+    /// Ends a pause, and retries the blocking message unless it was skipped. If it is refused
+    /// again, it becomes a dead letter, so that bad messages cannot stop a source forever.
     package mutating func proceed(after wake: WakeReason) {
         guard let first = items.first else { return }
         self.wake = wake

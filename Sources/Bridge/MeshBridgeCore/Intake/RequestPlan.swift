@@ -19,7 +19,7 @@ package struct RequestPlan: Sendable {
 
     /// Writes to the same key go into the same queue, which preserves their order.
     func queues(for writes: Request) -> [[Request]] {
-        let chains: [[Request]]
+        let chains: [[Request]]  // The requests of one chain must be sent in order.
         if batchesWrites {
             chains = Self.group(writes) { "\($0.namespace)@\($0.site ?? "")" }.map(Self.batch)
         } else {

@@ -2,7 +2,7 @@
 
 /// Detects settings that the installed build of librdkafka does not support.
 package struct KafkaLibrary: Sendable {
-    private static let firstWithCorrectNonce: Int32 = 0x0206_0100
+    private static let firstWithCorrectNonce: Int32 = 0x0206_0100  // 2.6.1 fixed the SCRAM nonce.
     private static let remedy = "see 'A current librdkafka' in the manual"
 
     private let version: Int32

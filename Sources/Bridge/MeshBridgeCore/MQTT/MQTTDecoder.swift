@@ -24,6 +24,7 @@ package struct MQTTDecoder: Sendable {
             guard let wanted = remaining else {
                 guard let byte = rest.popFirst() else { return packets }
                 header.append(byte)
+                // A header is a type byte and 1 to 4 length bytes. The last one is below 0x80.
                 if header.count == 5 || (header.count > 1 && byte < 0x80) {
                     var reader = MQTTReader(rest: header.dropFirst())
                     remaining = try reader.variableInteger()
@@ -90,6 +91,7 @@ struct MQTTReader {
         var found = MQTTProperties()
         while !reader.rest.isEmpty {
             let id = try reader.variableInteger()
+            // The cases group the property identifiers of MQTT 5.0 by their data type.
             switch id {
             case 0x01, 0x17, 0x19, 0x24, 0x25, 0x28...0x2A:
                 found.integers[id] = try reader.integer(bytes: 1)
@@ -98,7 +100,7 @@ struct MQTTReader {
             case 0x0B: _ = try reader.variableInteger()
             case 0x03: found.contentType = try reader.string()
             case 0x08, 0x09, 0x12, 0x15, 0x16, 0x1A, 0x1C, 0x1F: _ = try reader.string()
-            case 0x26:
+            case 0x26:  // User Property
                 let name = try reader.string().lowercased()
                 found.user[name] = try reader.string()
             default: throw Self.malformed

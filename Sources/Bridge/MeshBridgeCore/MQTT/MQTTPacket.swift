@@ -15,13 +15,13 @@ package enum MQTTPacket: Sendable {
     init(type: UInt8, bytes: [UInt8], omitted: Int, version: MQTTVersion) throws(BridgeError) {
         var reader = MQTTReader(rest: bytes[...])
         switch type >> 4 {
-        case 2:
+        case 2:  // CONNACK
             let flags = try reader.integer(bytes: 1)
             let reason = try reader.reason()
             // A broker without MQTT 5 refuses in the older format, which has no properties.
             let properties = reader.rest.isEmpty ? MQTTProperties() : try reader.properties(version)
             self = .connected(reason, MQTTLimits(properties), hasSession: flags & 1 == 1)
-        case 3:
+        case 3:  // PUBLISH. Bit 0 of `type` is the retain flag, and bits 1 and 2 are the QoS.
             let topic = try reader.string()
             let id = type & 0x06 == 0 ? nil : UInt16(try reader.integer(bytes: 2))
             let properties = try reader.properties(version)
@@ -30,10 +30,10 @@ package enum MQTTPacket: Sendable {
             message.contentType = properties.contentType
             message.headers = properties.user
             self = .message(message, id: id, isRetained: type & 1 == 1)
-        case 4:
+        case 4:  // PUBACK
             let id = UInt16(try reader.integer(bytes: 2))
             self = .published(id: id, MQTTReason(code: reader.rest.first ?? 0))
-        case 9:
+        case 9:  // SUBACK
             _ = try reader.integer(bytes: 2)
             _ = try reader.properties(version)
             self = .subscribed(reader.rest.map(MQTTReason.init))
@@ -45,7 +45,7 @@ package enum MQTTPacket: Sendable {
     }
 }
 
-/// What a broker announces when it accepts a connection.
+/// The limits that a broker announces in its CONNACK. The numbers are MQTT 5 property identifiers.
 package struct MQTTLimits: Sendable {
     package let receiveMaximum: Int
     package let packetBytesMax: Int

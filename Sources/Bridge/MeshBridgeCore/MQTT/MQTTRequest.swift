@@ -6,7 +6,7 @@ package enum MQTTVersion: UInt8, Sendable {
     case v5 = 5
 }
 
-/// Encodes the packets that a QoS 1 client sends.
+/// Encodes the packets that a QoS 1 client sends. Each starts with a byte for its type and flags.
 package struct MQTTRequest: Sendable {
     /// The parameters of a persistent session. In MQTT 3.1.1 the broker chooses them.
     package typealias Session = (expirySeconds: UInt32, receiveMaximum: UInt16)
@@ -27,11 +27,11 @@ package struct MQTTRequest: Sendable {
     ) -> [UInt8] {
         let flags: UInt8 =
             (username == nil ? 0 : 0x80) | (password == nil ? 0 : 0x40)
-            | (session == nil ? 0x02 : 0)
+            | (session == nil ? 0x02 : 0)  // Clean Start
         var terms: [UInt8] = []
         if let session {
-            terms += [0x11] + integer(session.expirySeconds)
-            terms += [0x21] + integer(session.receiveMaximum)
+            terms += [0x11] + integer(session.expirySeconds)  // Session Expiry Interval
+            terms += [0x21] + integer(session.receiveMaximum)  // Receive Maximum
         }
         let head = string("MQTT") + [version.rawValue, flags] + integer(keepAliveSeconds)
         let payload = [clientID, username, password].compactMap(\.self).flatMap(string)

@@ -19,12 +19,12 @@ package enum StreamResponse: Equatable, Sendable {
         let error: Failure?
     }
 
-    package static let tooLarge: UInt32 = 10_054
+    package static let tooLarge: UInt32 = 10_054  // These are JetStream's `err_code` values.
     static let wrongStream: UInt32 = 10_060
     static let wrongLastID: UInt32 = 10_070
     static let duplicateInProcess: UInt32 = 10_158
 
-    /// Nil for the reply of an ordinary subscriber to the same subject.
+    /// Parses a reply. Returns nil if it came from an ordinary subscriber instead of JetStream.
     package init?(_ json: UnsafeRawBufferPointer) {
         if let sequence = Self.sequence(inUsualForm: json) {
             self = .stored(sequence: sequence)

@@ -3,7 +3,7 @@
 /// What a JetStream server reports about a stream. Times are nanoseconds on the server's clock.
 package struct StreamState: Sendable {
     package var created: Int64 = 0
-    package var first: UInt64 = 0
+    package var first: UInt64 = 0  // The sequence number of the oldest stored message.
     package var firstTime: Int64 = 0
     package var last: UInt64 = 0
     package var replicas: Int64 = 1

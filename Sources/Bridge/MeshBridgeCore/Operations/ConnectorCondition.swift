@@ -13,7 +13,7 @@ package struct ConnectorCondition: Sendable {
         case disconnected
     }
 
-    /// The status before pauses, the gap and responses are added. It can hold a reload's response.
+    /// The base status, to which `status` adds pauses, data loss and responses to requests.
     package var reported: ConnectorStatus
     package var role = Role.disconnected
     /// Why the connector has paused itself.

@@ -27,8 +27,8 @@ package struct ReloadPlan: Sendable {
 }
 
 extension ConnectorStatus {
-    /// What a removed sink reports from now on, because its target still holds data. It is nil for
-    /// a source, and for a stopped sink that already gives a reason.
+    /// The status to store for a removed sink, which warns that its target still holds data. It is
+    /// nil for a source, and for a stopped sink that already has an error message.
     package var asRemovedSink: ConnectorStatus? {
         guard direction == .sink, state != .stopped || error == nil else { return nil }
         var status: ConnectorStatus = self
@@ -41,8 +41,8 @@ extension ConnectorStatus {
 }
 
 extension BridgeSettings {
-    /// Whether a status is that of a removed connector. Another process of the same name may
-    /// still be running the connector.
+    /// Whether `status` belongs to a connector that these settings no longer contain. It is false
+    /// while another process with the same bridge name still runs that connector.
     package func hasRemoved(_ status: ConnectorStatus, instance: String, nowMs: UInt64) -> Bool {
         let hasEnded =
             status.instance == instance || status.state == .stopped || status.isStale(nowMs: nowMs)

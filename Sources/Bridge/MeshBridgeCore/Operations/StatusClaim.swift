@@ -13,7 +13,7 @@ package struct StatusClaim: Sendable {
 
     package static let reportInterval = Duration.seconds(15)
     private static let silenceMax = reportInterval * 3
-    /// One overwrite can be a predecessor's late write, or a newcomer's first report.
+    /// How many overwrites prove a duplicate. A single one can happen during a normal handover.
     private static let duplicateThreshold = 2
 
     private struct SeenStatus {
@@ -32,11 +32,11 @@ package struct StatusClaim: Sendable {
     private var isRivalAlive = false
     private var overwrites = 0
     private var secondary: SeenStatus?
-    private var written: SeenStatus?
+    private var written: SeenStatus?  // The status that this process wrote last.
 
     package init(instance: String?) { self.instance = instance }
 
-    /// Takes the stored records. `now` is monotonic.
+    /// Updates the claim from the connector's stored status records. `now` is monotonic.
     package mutating func observe(
         _ records: [ConnectorStatus], as role: ConnectorCondition.Role, now: Duration
     ) {
@@ -82,11 +82,12 @@ package struct StatusClaim: Sendable {
         return secondary.status.instance == instance || isSilent(secondary)
     }
 
+    /// Returns the status record to write now, or nil if no write is due.
     package func report(_ status: ConnectorStatus) -> ConnectorStatus? {
         var status = status
         status.secondary = slot == .secondary ? true : nil
         guard let written else { return status }
-        // Known duplicates would otherwise overwrite each other without a break.
+        // Reclaim the record at once, except from a known duplicate, which would do the same.
         let isDisplaced = slot == .primary && !ownsPrimary && duplicate == nil
         let isDue = now - written.at >= Self.reportInterval
         return isDisplaced || isDue || status.hasUrgentChange(since: written.status) ? status : nil

@@ -82,6 +82,6 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
 }
 
 extension Mapping {
-    /// An element of `ReplicationCheckpoint.namespaces`.
+    /// The mapping's namespace, or its fixed prefix followed by `*` if it contains variables.
     package var namespacePattern: String { namespace.constant ?? namespace.prefix + "*" }
 }

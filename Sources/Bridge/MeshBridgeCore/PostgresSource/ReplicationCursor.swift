@@ -14,10 +14,10 @@ package struct ReplicationCursor: Sendable {
     package private(set) var position: ReplicationCheckpoint.Position
     /// All transactions before this have been read.
     package private(set) var read: LSN
-    private var expected: [Change]
-    /// Nil between transactions.
+    private var expected: [Change]  // The checkpoint's changes that have not reappeared yet.
+    /// The change being read. It is nil between transactions.
     private var current: Change?
-    private var latest: Change?
+    private var latest: Change?  // The last change that `admitChange` accepted.
 
     package init(
         _ position: ReplicationCheckpoint.Position?, slot: ReplicationSlot?, server: String,

@@ -3,7 +3,6 @@
 /// A position in PostgreSQL's write-ahead log (WAL).
 package typealias LSN = UInt64
 
-/// A column's value in a row from PostgreSQL.
 package enum ColumnValue: Equatable, Sendable {
     case null
     /// A large (TOASTed) value that an update left as it was, and that the WAL therefore omits.

@@ -50,7 +50,6 @@ extension Message {
 }
 
 extension Mapping {
-    /// The write for a table's message.
     package func write(forRow message: Message) throws(BridgeError) -> MappedWrite? {
         guard let row = message.body else {
             return message.record.map {

@@ -24,8 +24,8 @@ package struct RowMapper: Sendable {
         identityEncoder = RowEncoder(columns, only: mapping.identityFields)
     }
 
-    /// Nil if the row is filtered out. A row without a valid address has a message as well, which
-    /// becomes a dead letter.
+    /// Returns a row's message, or nil if the filter excludes the row. A row without a valid record
+    /// address still gets a message, which later becomes a dead letter.
     package func message(for row: [ColumnValue]) -> Message? {
         var record: RecordAddress?
         if case .success(let address) = Result(catching: { try address(of: row) }) {

@@ -114,7 +114,7 @@ package struct SourceRequirements {
                 "The publication \(name) omits rows, columns or operations, "
                     + "or sets publish_via_partition_root; use another")
         }
-        // No suggested SQL repairs such a replica identity, so do not suggest publishing either.
+        // Refuse to publish a table whose replica identity would make PostgreSQL fail its updates.
         let barred = table.barredFromIdentity
         let isSafe = table.partitions.allSatisfy {
             barred.isEmpty || !$0.identity.isEmpty && $0.identity.isDisjoint(with: barred)

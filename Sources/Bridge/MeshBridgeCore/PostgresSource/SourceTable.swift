@@ -40,8 +40,8 @@ package struct SourceTable: Decodable, Sendable {
     let hidesRows: Bool
     /// All but the generated columns, which the WAL omits.
     let columns: [Column]
-    /// The generated columns, from PostgreSQL 18 on. It fails every update of a published table
-    /// that has one of them in its replica identity.
+    /// The generated columns; empty before PostgreSQL 18. From that version on, updates of a
+    /// published table fail if its replica identity includes one of them.
     let barredFromIdentity: Set<String>
     let partitions: [Partition]
     /// The indexes that are checked after every row, and so hold at each point of the stream.

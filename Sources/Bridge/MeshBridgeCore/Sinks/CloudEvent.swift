@@ -71,7 +71,6 @@ package struct CloudEventEncoder: Sendable {
     }
 }
 
-/// The CloudEvents `type` of a feed event.
 enum CloudEventType: String {
     case appended = "holdfast.entry.appended"
     case updated = "holdfast.record.updated"

@@ -9,7 +9,6 @@ internal import MeshAPI
 /// many refusals in a row, the queue takes them back and pauses. It then acts as a circuit breaker,
 /// and *probes* the target with them at long intervals. Times come from a monotonic clock.
 package struct DeliveryQueue: Sendable {
-    /// The upper limit of `probeLength`.
     private static let probeLengthMax = 8 * RefusalStreak.limit
 
     package enum Step: Sendable {
@@ -61,7 +60,7 @@ package struct DeliveryQueue: Sendable {
         )
     }
 
-    /// Whether a probe could use later events, whose confirmation would end the pause.
+    /// Whether a paused queue wants later events. If the target confirms one, the pause ends.
     package var wantsMore: Bool {
         pauseReason != nil && !isHalted && suspects.isEmpty
             && batch.pending.count < Self.probeLengthMax
@@ -88,9 +87,7 @@ package struct DeliveryQueue: Sendable {
         return batch[inFlight]
     }
 
-    /// Records the outcomes of a call, also of one that failed.
-    ///
-    /// - Parameter jitter: a random number from 0 to 1.
+    /// Records the outcomes of a send, even a failed one. `jitter` is a random number from 0 to 1.
     package mutating func finishSend(_ report: SendReport, at now: Duration, jitter: Double) {
         let sent = exchange(&inFlight, with: [])
         if requeuedIDs.isEmpty, report.outcomes.count == sent.count, report.isAllConfirmed {
@@ -142,7 +139,7 @@ package struct DeliveryQueue: Sendable {
         (pauseReason, isHalted, notBefore) = (nil, false, .zero)
     }
 
-    /// Makes a held delivery a dead letter, and ends a pause.
+    /// Makes a pending delivery a dead letter, and ends a pause.
     package mutating func skip(_ delivery: Delivery, at now: Duration) {
         guard pending.contains(where: { $0.id == delivery.id }) else { return }
         batch.remove { $0.id == delivery.id }

@@ -33,7 +33,7 @@ package struct JournalWriter: Sendable {
     private static let partOverhead = 1 << 10
 
     private let minimumBytes: Int
-    /// How many bytes of updates may follow before a snapshot is cheaper to read.
+    /// How many more bytes of updates may be written before the next snapshot is due.
     private var budget = 0
 
     /// - Parameter minimumBytes: the least amount of updates between two snapshots.

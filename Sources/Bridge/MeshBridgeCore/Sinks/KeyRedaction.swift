@@ -7,9 +7,9 @@ package import MeshAPI
 ///
 /// It finds the key verbatim, percent-encoded, escaped as in JSON or SQL, and truncated.
 package struct KeyRedaction: Sendable {
-    /// A shorter key is indistinguishable from the message's own words.
+    /// Keys shorter than this are not redacted, because they look like the message's own words.
     private static let bytesMin: Int = 3
-    /// A shorter key counts only as a whole word.
+    /// Keys shorter than this are redacted only where they appear as a whole word.
     private static let distinctiveBytes: Int = 8
 
     private let key: String

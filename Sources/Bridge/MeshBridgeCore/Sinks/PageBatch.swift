@@ -6,7 +6,7 @@ package import MeshAPI
 package struct PageBatch: Sendable {
     package static let eventsMax = 1000
     private static let bytesMax = 1 << 20
-    private static let hashBytes = 80
+    private static let hashBytes = 80  // The estimated size of one key hash in an erasure event.
 
     package private(set) var events: [FeedEvent] = []
     package private(set) var progress: FeedProgressUpdate?

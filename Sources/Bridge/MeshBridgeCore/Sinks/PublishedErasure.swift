@@ -9,8 +9,8 @@ package struct PublishedErasure: Sendable {
     private let matcher: ErasureMatcher?
     private let source: String?
 
-    /// Returns nil unless the delivery is an erasure that requires searching the broker. One with
-    /// both a key and hashes does not, because a single event for all of its keys follows.
+    /// Returns nil unless the delivery is an erasure that requires searching the broker. An event
+    /// with both a key and hashes needs none: a later event covers all keys of that erasure.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -45,7 +45,7 @@ package struct PublishedErasure: Sendable {
             sequence: attributes.scalar("logsequence").flatMap { UInt64($0) })
     }
 
-    /// Omits the data, which comes last and may be nested too deeply to parse.
+    /// Parses a CloudEvent without its data, which comes last and may be nested too deeply.
     private static func attributes(of body: [UInt8]) -> JSONObject? {
         let data = body.firstRange(of: Array(#","datacontenttype":"#.utf8))
         return try? JSONObject(

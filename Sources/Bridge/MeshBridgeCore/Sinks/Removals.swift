@@ -21,7 +21,7 @@ package struct Removals: Sendable {
     }
 
     package func covers(_ change: FeedEvent) -> Bool {
-        // A target may need a deletion to remove the erased value.
+        // Deletions are always delivered, because a target may need one to remove the erased value.
         guard change.type == .change, change.deleted != true else { return false }
         return (byScope[change.scope] ?? []).contains { removal, matcher in
             if let matcher { return matcher.covers(change) }

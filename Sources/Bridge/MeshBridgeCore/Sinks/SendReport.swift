@@ -40,7 +40,6 @@ package struct SendReport: Sendable {
         }
     }
 
-    /// Whether the target confirmed or refused anything.
     package var hasProgress: Bool { outcomes.contains(.confirmed) || hasRefusal }
 }
 

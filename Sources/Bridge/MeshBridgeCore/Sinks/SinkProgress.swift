@@ -8,7 +8,7 @@ package import MeshAPI
 /// it). Hashes of the sink's settings are kept in a pseudo-scope, to detect changes to them. The
 /// server itself detects a changed key prefix.
 package struct SinkProgress: Sendable {
-    /// Holds the filter's entries.
+    /// The name of the pseudo-scope that holds the hashes of the settings.
     package static let filterScope = "#filter"
     /// The entry whose change requests a new snapshot.
     package static let snapshotEntry = "snapshot"
@@ -90,7 +90,7 @@ package struct SinkProgress: Sendable {
     /// Records that a batch has been delivered.
     package mutating func advance(by update: FeedProgressUpdate, isCaughtUp: Bool) {
         var update = update
-        // A requested snapshot is requested again after an interruption, until it is complete.
+        // Store changed settings only once caught up, so that an interrupted snapshot restarts.
         let stored = progress.scopes[Self.filterScope]
         if stored != entries, stored == nil || isCaughtUp {
             update.scopes[Self.filterScope] = entries
@@ -103,7 +103,6 @@ package struct SinkProgress: Sendable {
     /// the cursor alone must not prompt another write.
     package var needsSaving: Bool { unsaved?.scopes.isEmpty == false }
 
-    /// Returns what changed since the last call.
     package mutating func takeUnsaved() -> FeedProgressUpdate {
         unsaved.take() ?? FeedProgressUpdate(cursor: progress.cursor ?? "")
     }

@@ -77,7 +77,7 @@ struct Envelope {
             message.key = subject ?? outer.key
             message.headers.merge(attributes) { _, attribute in attribute }
         } else {
-            // The broker's values take precedence, because the keys of stored records contain them.
+            // Prefer the broker's id and key to the event's: existing record keys may contain them.
             if type == .deleted { message.replaceBody(with: nil) }
             (message.id, message.key) = (outer.id ?? dedupID, outer.key ?? subject)
             message.contentType = outer.contentType ?? attributes["datacontenttype"]

@@ -26,7 +26,7 @@ package struct Mapping: Sendable {
     let deleteWhen: ValueSelector?
     /// Suppresses the warning that `filter` and `deleteWhen` exclude every message.
     package let allowsNoMatch: Bool
-    /// The first of these fields that is not null is written. Without any, the whole body is.
+    /// The fields to store: the first that is not null is used. If empty, the whole body is stored.
     let valuePaths: [FieldPath]
     let empty: EmptyMessage
 

@@ -29,7 +29,7 @@ package struct Message: Sendable {
 
     mutating func replaceBody(with part: [UInt8]?) { (body, byteCount) = (part, part?.count ?? 0) }
 
-    /// Equal for every delivery of the message.
+    /// A hash that is equal for every redelivery of the message.
     package var fingerprint: String {
         let key = key.map { Hex.encode($0) } ?? ""
         let headers = headers.sorted { $0.key < $1.key }.flatMap { [$0.key, $0.value] }

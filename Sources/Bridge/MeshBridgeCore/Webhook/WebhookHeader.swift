@@ -17,7 +17,6 @@ package struct WebhookHeader: Sendable {
     package let name: String
     package let value: Value
 
-    /// Reads `headers` and `header_files`.
     static func read(_ section: inout Section, hasPassword: Bool) throws -> [WebhookHeader] {
         var taken = reserved.union(hasPassword ? ["authorization"] : [])
         func list(_ setting: String, value: (inout Section, String) throws -> Value?) throws

@@ -50,7 +50,7 @@ struct DeadLetterStore: Sendable {
         }
     }
 
-    /// Returns the payload's timestamp, because each failed replay rewrites the metadata record.
+    /// When the letter was stored. It uses the payload's time, as replays rewrite the metadata.
     func storedMs(of letter: DeadLetter) async throws -> UInt64? {
         let key = keys.payload(letter.id, part: 0)
         return try await mesh.site.ask {

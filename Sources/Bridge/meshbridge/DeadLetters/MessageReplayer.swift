@@ -17,8 +17,9 @@ struct MessageReplayer: Sendable {
         try await letters.serve { try await replay($0, entry: $1) }
     }
 
+    /// Returns nil if the dead letter can be removed, or else the reason for keeping it.
     private func replay(_ message: Message, entry: DeadLetterIndex.Entry) async throws -> String? {
-        // This reason comes before any other, because no correction can make the letter useful.
+        // Check for a newer write before mapping, because no corrected mapping would help then.
         if entry.letter.superseded == true, let record = mapper.address(of: message),
             Self.overwrites(try await writer.mesh.mergeKind(of: record.namespace))
         {

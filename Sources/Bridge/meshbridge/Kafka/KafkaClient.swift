@@ -30,7 +30,7 @@ final class KafkaClient {
     init(_ kind: rd_kafka_type_t, settings: KafkaSettings, defaults: [(String, String)]) throws {
         try Self.library.requireSupport(for: settings)
         let level = settings.option("log_level").flatMap { Int($0) } ?? 0
-        logLevel = settings.option("debug") == nil ? level : 7
+        logLevel = settings.option("debug") == nil ? level : 7  // 7 is syslog's debug level.
         var properties = try Self.properties(of: settings) + defaults + settings.options
         properties += [("log.queue", "true"), ("log_level", "\(max(logLevel, Self.warningLevel))")]
         let config = rd_kafka_conf_new()

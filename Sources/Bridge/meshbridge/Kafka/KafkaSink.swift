@@ -73,7 +73,7 @@ actor KafkaSink: Sink {
         }
     }
 
-    /// The mesh keeps only hashes of erased keys, so the keys have to come from the topic.
+    /// Whether this erasure lists only key hashes, so that its keys must be found in the topic.
     private func needsSearch(_ delivery: Delivery) -> Bool {
         settings.sendsTombstones && delivery.event.type == .erasure && delivery.event.key == nil
     }

@@ -95,7 +95,7 @@ final class MQTTHandler: ChannelDuplexHandler {
     /// - Parameter required: the broker's keep-alive time, which overrides ours.
     private func startPinging(_ required: Int?, _ context: ChannelHandlerContext) {
         let seconds = required.flatMap { $0 > 0 ? $0 : nil } ?? keepAliveSeconds
-        let interval = TimeAmount.milliseconds(Int64(seconds) * 500)
+        let interval = TimeAmount.milliseconds(Int64(seconds) * 500)  // Half the keep-alive time.
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         pinger?.cancel()
         pinger = context.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {

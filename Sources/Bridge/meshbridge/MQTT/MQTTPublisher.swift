@@ -62,7 +62,7 @@ actor MQTTPublisher {
         }
     }
 
-    /// - Throws: why the broker would refuse the packet.
+    /// Encodes a publication. Throws if it exceeds a configured limit or one of the broker's.
     nonisolated func packet(for publication: Publication, id: UInt16, on connection: MQTTConnection)
         throws(BridgeError) -> [UInt8]
     {

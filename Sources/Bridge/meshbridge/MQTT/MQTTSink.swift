@@ -73,6 +73,7 @@ actor MQTTSink: Sink {
             retains: settings.retains && delivery.event.type == .change)
     }
 
+    /// Publishes an erasure and clears its topics, subscribing to find them if they are unknown.
     private func erase(_ delivery: Delivery, on connection: MQTTConnection) async throws
         -> DeliveryOutcome?
     {

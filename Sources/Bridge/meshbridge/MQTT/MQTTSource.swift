@@ -12,7 +12,7 @@ actor MQTTSource: Source {
     private var connection: MQTTConnection?
     private var isSubscribed = false
     private var unacknowledged: [UInt16] = []
-    private var gap: String?
+    private var gap: String?  // A data loss message that has not been reported yet.
 
     init(
         _ client: MQTTClient, subscription: MQTTSubscription, record: SessionRecord,

@@ -92,8 +92,8 @@ final class NATSConnection {
         try Self.check(status)
     }
 
-    /// Throws if the server has denied a publication or subscription that contains `subject`.
-    /// Pings are optional, so their denial explains no failure.
+    /// Throws if the server has denied a publication or subscription that contains `subject`. A
+    /// denied ping is ignored, because pings are optional.
     func requirePermitted(_ subject: String = "") throws(Denial) {
         var text: UnsafePointer<CChar>?
         guard natsConnection_GetLastError(handle, &text) == NATS_NOT_PERMITTED,

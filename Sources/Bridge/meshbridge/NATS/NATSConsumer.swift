@@ -6,7 +6,7 @@ import MeshBridgeCore
 /// The management operations on a durable pull consumer.
 struct NATSConsumer {
     struct State {
-        /// The consumer needs no message up to this sequence number of the stream.
+        /// The stream sequence number up to which the consumer has finished.
         let position: UInt64
         let filter: String?
         let hasDelivered: Bool

@@ -32,7 +32,7 @@ struct NATSEraser {
 
     let stream: NATSStream
     let route: Route
-    /// This is not empty. All have the same scope and subject filter, so one pass serves them.
+    /// One or more erasures with the same scope and subject filter, which share one scan.
     let erasures: [PublishedErasure]
 
     private var event: FeedEvent { erasures[0].event }

@@ -101,7 +101,7 @@ struct NATSJournal {
             }
         }
         guard isSnapshot else { return }
-        // The previous journal stays, so that there is something to rewind to.
+        // Keep the previous snapshot and its updates, in case `load` has to rewind to them.
         try stream.purge(before: snapshotStart ?? start)
         snapshotStart = start
     }

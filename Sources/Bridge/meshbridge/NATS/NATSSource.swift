@@ -22,7 +22,7 @@ actor NATSSource: Source {
     /// Every message up to this sequence number is stored, filtered out or part of a known gap.
     private var position: UInt64 = 0
     private var checkedAt = ContinuousClock.now
-    private var gap: String?
+    private var gap: String?  // A data loss message that has not been reported yet.
 
     init(_ settings: NATSSettings, subject: String?, consumer: String, record: SessionRecord) {
         self.settings = settings
@@ -78,7 +78,7 @@ actor NATSSource: Source {
         let stream = try consumer.stream.ensure(spec)
         let names = "\(settings.stream) \(name) "
         let session = names + String(stream.created)
-        let isKnown = previous?.hasPrefix(names) == true
+        let isKnown = previous?.hasPrefix(names) == true  // Whether we used this consumer before.
         if stream.created != streamCreated || stream.last < position { position = 0 }
         streamCreated = stream.created
         let isMissing = try consumer.state() == nil

@@ -12,8 +12,8 @@ struct PostgresBackfill {
 
     /// Fills the columns that the rows of a namespace lack, in one transaction.
     ///
-    /// If values do not fit, it first throws `DataGap` and commits nothing, so that no crash can
-    /// leave a NULL unreported. `reported` remembers that for the next call.
+    /// A value that does not fit its column stays NULL. The first call then throws `DataGap` and
+    /// notes that in `reported`. Only the next call commits, so a crash cannot hide the loss.
     func run(namespace: String, reported: inout Set<String>) throws {
         let table = schema.table(for: namespace)
         let columnIDs = try schema.settings.columns.map { column in
@@ -66,6 +66,7 @@ struct PostgresBackfill {
     }
 
     private static func update(_ columns: [TypedColumn], of table: String) -> String {
+        // Parameters 1 to 3 are the primary key (scope, key, entry). The new values follow.
         let inputs = (1...columns.count + 3).map { "unnest($\($0)::text[]) AS c\($0)" }
         let assignments = zip(columns, 4...).map {
             "\(PostgresConnection.identifier($0.name)) = new.c\($1)::\($0.type)"

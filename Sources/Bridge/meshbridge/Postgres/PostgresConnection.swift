@@ -71,7 +71,6 @@ extension PostgresConnection {
         rows.map { $0.map { String(decoding: $0 ?? [], as: UTF8.self) } }
     }
 
-    /// Quotes a name for use in a statement.
     static func identifier(_ name: String) -> String {
         let escaped = name.utf8.flatMap { $0 == UInt8(ascii: "\"") ? [$0, $0] : [$0] }
         return "\"\(String(decoding: escaped, as: UTF8.self))\""
@@ -81,10 +80,10 @@ extension PostgresConnection {
 /// Encodes one-dimensional arrays in PostgreSQL's binary format.
 enum PostgresArray {
     static func text<Row>(_ rows: some Collection<Row>, _ value: (Row) -> String?) -> [UInt8] {
-        PQParameter.array(rows.map { value($0).map { Array($0.utf8) } }, of: 25)
+        PQParameter.array(rows.map { value($0).map { Array($0.utf8) } }, of: 25)  // text's OID
     }
 
     static func bytea<Row>(_ rows: some Collection<Row>, _ value: (Row) -> [UInt8]?) -> [UInt8] {
-        PQParameter.array(rows.map(value), of: 17)
+        PQParameter.array(rows.map(value), of: 17)  // bytea's OID
     }
 }

@@ -10,9 +10,9 @@ extension PostgresConnection {
     /// Throws if a pooler shares server sessions, and with them advisory locks, between clients.
     func requireOwnSession(connectAgain: () throws -> PostgresConnection) async throws {
         let process = try query(Self.processQuery, [])
-        // A pooler announces a process id of its own, in any mode.
+        // Equal ids prove a direct connection, because a pooler reports a made-up id at login.
         if process == [[String(PQbackendPID(handle))]] { return }
-        // A session pool may have no room for a second client.
+        // Open a second connection for comparison. That may fail if a session pool is full.
         var other = try? connectAgain()
         // A transaction pooler either rotates its sessions, or lends ours to the other client.
         for _ in 1...3 {

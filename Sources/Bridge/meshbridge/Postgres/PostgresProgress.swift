@@ -34,7 +34,8 @@ struct PostgresProgress {
 
     /// Makes the feed resend all records and erasures if a table was dropped and created again.
     func reconcile(createdTables: [String]) throws {
-        // Restoring a dump renumbers all tables, and leaves rows and progress in agreement.
+        // The progress table's OID identifies the database. Restoring a dump changes all OIDs, but
+        // keeps rows and progress consistent, so it must not count as a recreated table.
         let database = try objectID(of: schema.progressTable) + "/"
         for namespace in schema.namespaces {
             let table = schema.table(for: namespace)
@@ -45,7 +46,7 @@ struct PostgresProgress {
             if createdTables.contains(table) { try setMetadata(creation, to: current) }
             let known = try metadata(own)
             if known == current { continue }
-            // Without valid metadata of its own, a sink uses that of the table's creator.
+            // If the table is new, blank the stored hashes of the settings, which causes a resend.
             if try known?.hasPrefix(database) == true || metadata(creation) == current {
                 try connection.query(
                     """

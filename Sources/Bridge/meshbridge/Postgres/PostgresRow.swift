@@ -71,8 +71,8 @@ final class PostgresRow {
                 """, parameters: arrays, isPrepared: true)
     }
 
-    /// An equal row is left alone, because a paused sink commits rows ahead of its progress.
-    /// Rows are compared as text, in which 4.5 and 4.50 differ.
+    /// The upsert clause. It skips unchanged rows, which a sink can resend after a pause. Rows are
+    /// compared as text, so that 4.5 and 4.50 differ.
     private static func replacement(of columns: [String]) -> String {
         func list(_ prefix: String) -> String {
             columns.map { prefix + $0 }.joined(separator: ", ")

@@ -159,7 +159,7 @@ struct PostgresSchema {
         }
     }
 
-    /// Throws if a column exists with another type, to which PostgreSQL might round the values.
+    /// Returns SQL that adds missing columns. Throws if one has another type, which might round.
     private func additions(to table: Table) throws -> [String] {
         try table.columns.compactMap { column in
             let name = PostgresConnection.identifier(column.name)
@@ -175,7 +175,7 @@ struct PostgresSchema {
         }
     }
 
-    /// A column that is dropped and added again gets a new number.
+    /// Looks up a column in the catalog. One that is dropped and added again gets a new number.
     func attribute(_ name: String, of table: String) throws -> (number: String, type: String)? {
         try connection.query(
             """

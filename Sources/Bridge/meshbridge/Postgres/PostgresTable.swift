@@ -8,7 +8,7 @@ import MeshPQ
 final class PostgresTable {
     private typealias Refusal = PQError
 
-    /// Quoted, with its schema.
+    /// The table's quoted, schema-qualified name.
     private let name: String
     private let columns: [TypedColumn]
     private let pipeline: PostgresPipeline

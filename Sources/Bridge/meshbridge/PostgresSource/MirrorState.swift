@@ -72,7 +72,7 @@ struct MirrorState: Sendable {
         return checkpoint
     }
 
-    /// Passes the live records that the source wrote last to `consume`, in pages.
+    /// Passes pages of the live records whose latest write came from this source to `consume`.
     func readRecords(
         within checkpoint: ReplicationCheckpoint, isolation: isolated (any Actor)? = #isolation,
         consume: ([FeedEvent]) throws -> Void

@@ -17,7 +17,7 @@ actor PostgresSource: RowSource {
     }
 
     private static let inspectionInterval = Duration.seconds(2)
-    /// Each new snapshot also replaces the slot, which bounds the retained WAL.
+    /// The delay before a withheld snapshot is retried. That replaces the slot, and so frees WAL.
     private static let withheldInterval: Duration = .seconds(300)
     /// While only other tables change, the checkpoint is stored after this time or this much WAL.
     private static let idleLimit = (time: Duration.seconds(15), bytes: LSN(1) << 20)

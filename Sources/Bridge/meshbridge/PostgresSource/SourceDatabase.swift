@@ -57,8 +57,8 @@ final class SourceDatabase {
         return try !connection.query(sql, text: "\(process)").isEmpty
     }
 
-    /// The stream can carry a transaction before queries see it, notably while its commit waits for
-    /// a synchronous replica. It holds the lock on its id until then.
+    /// Whether queries see a streamed transaction yet. They do not while its commit waits for a
+    /// synchronous replica, and for that long it holds the lock on its id.
     func isVisible(transaction: UInt32) throws -> Bool {
         let sql =
             "SELECT 1 FROM pg_locks WHERE transactionid = $1::text::xid AND mode = 'ExclusiveLock'"

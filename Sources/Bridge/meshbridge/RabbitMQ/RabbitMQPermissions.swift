@@ -3,7 +3,7 @@
 import CRabbitMQ
 import MeshBridgeCore
 
-/// Tests a user's permissions with requests that change nothing.
+/// Tests a user's permissions with requests that are deliberately invalid or have no effect.
 ///
 /// AMQP cannot list permissions, but RabbitMQ checks them before it validates arguments.
 struct RabbitMQPermissions {

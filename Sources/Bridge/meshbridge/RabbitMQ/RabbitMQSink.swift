@@ -14,7 +14,7 @@ actor RabbitMQSink: Sink {
     private let encoder: CloudEventEncoder
     private var topology: RabbitMQTopology
     private var connection: RabbitMQConnection?
-    /// This outlives a call of `send` during an alarm, when messages wait unread in the socket.
+    /// The pending confirms. They outlive a `send` if a resource alarm blocks the connection.
     private var confirms = PublisherConfirms()
     /// The ids that were returned as unroutable once. They get one retry after rebinding.
     private var returnedOnce: Set<String> = []

@@ -5,7 +5,7 @@ import MeshBridgeCore
 
 /// Creates a connector's lock, exchange, queue and bindings, and restores them after a deletion.
 struct RabbitMQTopology {
-    /// The broker does not announce that a binding was deleted.
+    /// How often to bind again, because the broker does not announce that a binding was deleted.
     private static let bindInterval = Duration.seconds(10)
 
     private let settings: RabbitMQSettings

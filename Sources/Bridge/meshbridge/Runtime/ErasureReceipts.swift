@@ -16,8 +16,7 @@ final class ErasureReceipts: Sendable {
     private static let interval = Duration.milliseconds(500)
 
     private struct State {
-        /// The key is a scope.
-        var receipts: [String: String] = [:]
+        var receipts: [String: String] = [:]  // Keyed by scope.
         var hasChanged = false
     }
 

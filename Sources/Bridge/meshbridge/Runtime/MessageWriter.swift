@@ -5,7 +5,6 @@ import MeshClient
 
 /// Applies a source's writes to the mesh. It makes one attempt; the caller retries.
 struct MessageWriter: Sendable {
-    /// The results of sending one queue of requests.
     struct Report: Sendable {
         var outcomes: [(position: Int, outcome: IntakeQueue.Outcome)] = []
         var written: [MappedWrite] = []

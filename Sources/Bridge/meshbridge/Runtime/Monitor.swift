@@ -69,7 +69,7 @@ final class Monitor: Sendable {
         state.withLock { ($0.failures, $0.lastFailure) = ($0.failures + 1, .now) }
     }
 
-    /// Keeps alerts on the rate of failures firing while a stalled connector makes no attempts.
+    /// Periodically counts a stall as a failure, so that alerts on the failure rate keep firing.
     func countStall() {
         let (status, last) = state.withLock { ($0.status, $0.lastFailure) }
         guard status.state == .retrying, status.pausedBy != .operator else { return }

@@ -14,7 +14,7 @@ final class SourceConnection: Sendable {
     private static let trustInterval = Duration.seconds(3)
 
     private struct State {
-        /// Why the held messages can no longer be acknowledged.
+        /// The connection error after which the received messages can no longer be acknowledged.
         var loss: (any Error)?
         var isClosed = false
         var trustedUntil = ContinuousClock.now

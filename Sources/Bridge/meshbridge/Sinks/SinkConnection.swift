@@ -35,7 +35,7 @@ actor SinkConnection {
         if exchange(&isOpen, with: false) { await sink.close() }
     }
 
-    /// Calls that come too soon after another do nothing.
+    /// Opens the sink if necessary, and sends at most one keep-alive per `keepAliveInterval`.
     func keepAlive() async throws {
         try await open()
         guard ContinuousClock.now >= nextKeepAlive else { return }

@@ -21,16 +21,16 @@ actor SinkDispatcher {
     private let epoch = ContinuousClock.now
     private var queue = DeliveryQueue()
     private var announcedPause: String?
-    /// The ids of the batch's dead letters, in case it restarts from the target's progress.
+    /// The batch's deliveries that became dead letters. They are skipped if the batch is repeated.
     private var deadLetterIDs: Set<String> = []
     /// The event that the status names as blocking.
     private var blocker: Delivery?
-    /// The id of the delivery at which the last call failed although the target was reachable.
+    /// The id of the delivery at which the last send failed although the target was reachable.
     private var failedID: String?
     /// The latest refusals, kept to redact the record key when the reason for a pause quotes one.
     private var refusals: [(reason: String, key: KeyRedaction)] = []
     private var isWaitShown = false
-    /// Whether the previous call on this connection had a refusal.
+    /// Whether the target refused an event in the previous send on this connection.
     private var followsRefusal: Bool = false
     /// The start of the stall, or the last check for erasures during it.
     private var uncheckedSince: Duration?
@@ -178,8 +178,9 @@ actor SinkDispatcher {
         else {
             throw failure
         }
-        // Some brokers disconnect after each refusal, so reconnect without a back-off. That reaches
-        // the pause sooner: if the target is repaired before it, valid events become dead letters.
+        // Some brokers disconnect after each refusal, so reconnect without a back-off. A
+        // misconfigured sink then pauses quickly, which keeps its valid events from becoming dead
+        // letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 

@@ -14,8 +14,8 @@ final class SinkFeed: Sendable {
 
     private let mesh: MeshSession
     private let monitor: Monitor
-    /// The refusal, kept until the fallback has connected. Each failure moves on to another server,
-    /// so if the two requests alternated, the only live server might never get the plain one.
+    /// The server's refusal to send erasures. It is kept until the plain request connects. Every
+    /// failure switches servers, so alternating requests could keep missing the only live one.
     private let refusal = Mutex<Problem?>(nil)
 
     init(mesh: MeshSession, monitor: Monitor) {

@@ -24,7 +24,6 @@ enum WallClock {
     static var milliseconds: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 }
 
-/// Formats an error as one line for the operator.
 func describe(_ error: any Error) -> String {
     let text =
         switch error {

@@ -104,7 +104,7 @@ final class CurlTransfer {
         return status >= 200 ? status : nil
     }
 
-    /// A date counts from the response's own `Date`, because either clock may be wrong.
+    /// The `Retry-After` delay. A date is relative to the response's `Date`, as clocks may differ.
     private var retryAfter: Duration? {
         guard let text = retryHeaders["retry-after"] else { return nil }
         if let seconds = UInt32(text) { return .seconds(seconds) }
