@@ -17,13 +17,14 @@ package struct CSVWriter: Sendable {
                 bytes += value.plainText.utf8
             }
         }
-        // Readers skip an empty line.
+        // Quote a lone empty field, because readers skip an empty line.
         if bytes.count == start { bytes += "\"\"".utf8 }
         bytes += "\r\n".utf8
     }
 
     private func append(_ text: String, to bytes: inout [UInt8]) {
-        // Some spreadsheets also split at semicolons and tabs, which could expose a formula.
+        // Quote control characters, quotes, commas and semicolons. Some spreadsheets also split at
+        // semicolons and tabs, which could expose a formula.
         let needsQuotes = text.utf8.contains { $0 < 0x20 || $0 == 0x22 || $0 == 0x2c || $0 == 0x3b }
         if needsQuotes { bytes.append(0x22) }
         if escapesFormulas, Self.isFormula(text) { bytes.append(UInt8(ascii: "'")) }
@@ -37,7 +38,7 @@ package struct CSVWriter: Sendable {
     private static func isFormula(_ text: String) -> Bool {
         switch text.unicodeScalars.first(where: { !$0.properties.isWhitespace && $0 >= " " }) {
         case "=", "+", "@", "＝", "＋", "－", "＠": true
-        // An import without types stores negative numbers as text.
+        // Leave negative numbers alone, which an import without types stores as text.
         case "-": Scalar(decimal: text) == nil
         default: false
         }

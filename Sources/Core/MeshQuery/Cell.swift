@@ -2,8 +2,7 @@
 
 /// One field of one record, as filters, selectors and SQL all see it.
 package struct Cell: Hashable, Sendable {
-    /// Classifies the JSON behind a value, for matching and warnings. Index files store the
-    /// numbers.
+    /// Classifies the JSON behind a value, for matching and warnings. Raw values are persisted.
     package enum Shape: UInt8, Sendable {
         case plain, missing, null
         /// A value that does not fit the declared type, or an integer beyond 64 bits.

@@ -52,7 +52,6 @@ package indirect enum Condition: Hashable, Sendable {
     /// One element of the list must satisfy the whole condition, whose paths are relative to it.
     case element([String], Condition)
 
-    /// Matches every record.
     package static let matchAll = Condition.all([])
 
     /// The full paths of the tested fields, as an index definition lists them.

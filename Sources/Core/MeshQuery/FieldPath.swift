@@ -12,7 +12,6 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     /// The components after `[]`, or all of them if there is none. It is empty for `tags[]`.
     package let names: [String]
 
-    /// The record's key.
     package static let key = FieldPath(list: nil, names: ["_key"])
     /// The site of the record; empty for one that all sites share.
     package static let site = FieldPath(list: nil, names: ["_site"])
@@ -45,7 +44,6 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         self.init(list: list, names: names)
     }
 
-    /// Parses a path in a query.
     package static func parse(_ text: String) throws(QueryError) -> FieldPath {
         guard let path = FieldPath(text) else {
             throw QueryError(

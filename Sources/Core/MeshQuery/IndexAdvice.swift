@@ -2,14 +2,12 @@
 
 internal import MeshCore
 
-/// Chooses the index for a query, with the types that the query and the stored values call for.
+/// Suggests the index that a query lacks, inferring field types from the query and sample values.
 package enum IndexAdvice {
     /// How many values the caller should sample.
     package static let sampleSize = 100
 
-    /// The existing definition with the missing fields added.
-    ///
-    /// - Parameter samples: some values of the namespace.
+    /// Returns the existing definition with the missing fields added. `samples` are stored values.
     package static func definition(
         adding missing: Query.Missing, to known: IndexDefinition?, samples: [[UInt8]]
     ) -> IndexDefinition {

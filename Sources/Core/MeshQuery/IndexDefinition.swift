@@ -6,7 +6,6 @@ internal import MeshCore
 ///
 /// It is stored as JSON in `_indexes@all` under the namespace's name. See the article `Queries`.
 package struct IndexDefinition: Hashable, Sendable {
-    /// The media type of the record.
     package static let contentType = "application/json"
     /// The maximum numbers of indexed fields and of full-text fields.
     package static let fieldsMax = 32
@@ -72,7 +71,6 @@ package struct IndexDefinition: Hashable, Sendable {
         self.locale = locale
     }
 
-    /// The JSON that is stored.
     package var encoded: [UInt8] {
         func list(_ all: [some CustomStringConvertible]) -> String {
             "[\(all.map(\.description.quoted).joined(separator: ","))]"

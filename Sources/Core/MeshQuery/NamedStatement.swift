@@ -6,7 +6,6 @@ internal import MeshCore
 ///
 /// It is stored as JSON in `_statements@all` under its name. See the article `Queries`.
 package struct NamedStatement: Hashable, Sendable {
-    /// The media type of the record.
     package static let contentType = "application/json"
     private static let parametersMax = 32
     private static let bytesMax = 16 << 10
@@ -18,8 +17,7 @@ package struct NamedStatement: Hashable, Sendable {
 
     package struct Parameter: Hashable, Sendable, CustomStringConvertible {
         let name: String
-        /// Whether the argument is bound as text even if it looks like a number; written
-        /// `key:text`.
+        /// Whether the argument is bound as text even if it looks like a number, as in `key:text`.
         let isText: Bool
 
         init?(_ text: String) {

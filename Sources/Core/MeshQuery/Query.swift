@@ -23,7 +23,6 @@ package struct Query: Hashable, Sendable {
         case all
     }
 
-    /// A sort field and its direction.
     package struct Order: Hashable, Sendable {
         package let path: FieldPath
         package let descends: Bool
@@ -100,13 +99,11 @@ package struct Query: Hashable, Sendable {
     package var sites: Sites
     package var scan: Scan?
 
-    /// Creates a query without a filter.
     package init(_ namespace: String, at sites: Sites) {
         self.namespace = namespace
         self.sites = sites
     }
 
-    /// The namespaces that it reads.
     package var namespaces: [String] { [namespace] + (join.map { [$0.namespace] } ?? []) }
 
     /// What it does with the fields of its own namespace.

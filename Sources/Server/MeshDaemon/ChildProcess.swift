@@ -14,10 +14,8 @@ struct ChildProcess: Sendable {
 
     let id: pid_t
 
-    /// Starts the process.
-    ///
     /// - Parameters:
-    ///   - line: receives each line of its standard error.
+    ///   - line: receives each line of the child's standard error.
     ///   - exited: called after the last line, with whether it exited with status 0.
     init(
         arguments: [String] = [], settings: SettingsSource,

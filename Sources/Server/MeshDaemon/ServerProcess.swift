@@ -111,8 +111,8 @@ struct ServerProcess {
         }
     }
 
-    /// Re-executes the program under the same process ID, which drops all state that was validated
-    /// with the old keys.
+    /// Re-executes the program under the same process ID. That applies new settings, and drops all
+    /// state that was validated with keys that have since been rotated.
     private static func reexecute(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
     ) throws {

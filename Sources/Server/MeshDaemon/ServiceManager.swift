@@ -4,12 +4,12 @@ import FoundationEssentials
 import Glibc
 import Synchronization
 
-/// The service manager that started this process, if one did (sd_notify(3)).
+/// Reports readiness and status to systemd, and feeds its watchdog (sd_notify(3)).
 package enum ServiceManager {
-    /// Covers two attempts, ten seconds apart, to reach the server that escrows the key.
+    /// Long enough for an encrypted server to ask a peer for its key twice, ten seconds apart.
     private static let unlockGrace = Duration.seconds(15)
-    /// The watchdog is fed during this many of its own periods of a stalled disk. A restart cures
-    /// few stalls, and it stops the content that is still served.
+    /// A disk may stall for this many watchdog periods before the watchdog is starved. A restart
+    /// cures few stalls, and would interrupt the content that is still being served.
     private static let toleratedStallPeriods: Int = 2
     /// Opened once, so that a process without spare descriptors is not taken for dead.
     private static let notifier: CInt = socket(

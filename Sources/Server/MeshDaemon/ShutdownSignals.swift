@@ -5,10 +5,8 @@ import MeshBasics
 import MeshProcess
 import Synchronization
 
-/// Receives SIGTERM and SIGINT.
-///
-/// One plain handler keeps the request until the server can act on it. A service group misses a
-/// signal that arrives before it has registered its own source.
+/// Receives SIGTERM and SIGINT with a plain handler, which remembers the request until the server
+/// can act on it. A ServiceLifecycle group would miss a signal that arrives before it has started.
 package enum ShutdownSignals {
     private static let signals = [SIGTERM, SIGINT]
     private static let received = Atomic(false)

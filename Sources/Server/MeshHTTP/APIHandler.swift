@@ -6,14 +6,15 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Authenticates, limits and routes the requests of one listener.
+/// Authenticates, limits and routes the requests of one listener, before their bodies are read. It
+/// also decides whether the HTTP server may cache a response and replay it for identical requests.
 final class APIHandler: RequestHandler {
     /// The clients that a listener is for.
     enum Audience {
         case operators, apps, content, monitors
     }
 
-    /// What the admission of a request has established besides its verdict.
+    /// What admission learns about a request. It survives a thrown error, unlike the verdict.
     private struct Findings {
         var headers: Fields = [:]
         /// The client, if the response may be cached.
@@ -111,7 +112,7 @@ final class APIHandler: RequestHandler {
     private func verdict(_ request: Request, findings: inout Findings) throws -> Admission.Verdict {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
-        // A neighbour may have unlocked this server while someone was typing a code.
+        // An encrypted server may get its key from a peer while someone is typing an unlock code.
         if audience == .apps, request.path == UnlockPage.path {
             try gate.checkHost(request)
             try countRequest(request, of: .anonymous)
@@ -150,7 +151,7 @@ final class APIHandler: RequestHandler {
             ["/client.js", "/v1/servers"].contains(request.path),
             let api = SiteOrigins(configuration: configuration).api(for: request.authority)
         {
-            // The URL of the module then tells a published page where the API is.
+            // A published page that imports the client learns the API's origin from this redirect.
             try gate.checkHost(request)
             try countRequest(request, of: .anonymous)
             return .respond(
@@ -234,7 +235,7 @@ final class APIHandler: RequestHandler {
         }
     }
 
-    /// Call this after the last lookup, because a cache miss repeats the admission.
+    /// Call this after the last lookup: a lookup that needs the disk restarts the admission.
     private func countRequest(_ request: Request, of access: Access) throws {
         if audience != .operators { try limits.rate.count(request, of: access) }
     }
@@ -247,9 +248,8 @@ final class APIHandler: RequestHandler {
         }
     }
 
-    /// Admits a request for published content.
-    ///
-    /// - Returns: the client, or nil for a pass, whose expiry a cached response would outlast.
+    /// Admits a request for published content, and returns its client. Returns nil for a
+    /// short-lived content pass, because a cached response could outlast the pass.
     private func viewer(of request: Request, for observer: inout ClientObserver) throws -> Access? {
         if configuration.contentOpen {
             try gate.checkHost(request)

@@ -5,7 +5,7 @@ internal import MeshCore
 
 /// Advertises the URLs at which clients on the site's network reach this server.
 struct AppEndpoints: Sendable {
-    /// Clients get a wrong URL for this long after the address changes, or after a clone stops.
+    /// How often the URLs are published, which bounds how long clients can get an outdated one.
     private static let interval: Duration = .seconds(5)
     private static let roundsPerAnnouncement: Int = 12
 
@@ -18,7 +18,7 @@ struct AppEndpoints: Sendable {
     func advertise() async {
         var round: Int = 0
         while !Task.isCancelled {
-            // Without a free descriptor the host seems to have no address, so the last list stays.
+            // Listing interfaces fails without a free descriptor. Keep the published URLs then.
             guard own.areKnown else {
                 try? await Task.sleep(for: Self.interval)
                 continue

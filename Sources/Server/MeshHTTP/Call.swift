@@ -15,12 +15,12 @@ struct Call: Sendable {
     let access: Access
     /// The hash range of sites to serve, if the request is one shard's part of a `FleetFeed`.
     var share: SiteRange?
-    /// Set if this shard answers alone although the request is for all sites.
+    /// The sites left out, if one shard of the centre answers a request for all sites by itself.
     var omission: Omission?
 
-    /// The first variable of the route's template.
+    /// The value of the path's first variable, such as a namespace.
     var name: String { pathValues.first ?? "" }
-    /// The last variable; `{rest*}` is still percent-encoded.
+    /// The value of the path's last variable. A multi-segment one is still percent-encoded.
     var last: String { pathValues.last ?? "" }
 
     var site: String? { request.parameter("site") }
@@ -57,7 +57,6 @@ struct Call: Sendable {
             .map(String.init) ?? []
     }
 
-    /// Whether the `Accept` header names a media type.
     func accepts(_ type: String) -> Bool { Accept.lists(type, in: request.headers[.accept]) }
 
     /// Whether the client has asked for a short response (RFC 7240, §4.2).
@@ -75,7 +74,6 @@ struct Call: Sendable {
         return subject
     }
 
-    /// Validates an optional site name.
     static func site(_ name: String?) throws -> String? {
         if let name, !Name.isValid(name) {
             throw Problem(.badSite, "'\(name)' is not a valid site name")
@@ -85,7 +83,6 @@ struct Call: Sendable {
 }
 
 extension Request {
-    /// The body, if it is no longer than `limit`.
     func body(upTo limit: Int) throws -> [UInt8] {
         guard body.count <= limit else {
             throw HTTPFailure.bodyTooLarge(bytes: body.count, limit: limit)

@@ -10,7 +10,7 @@ final class ConnectionAuth: Sendable {
         let validity: AccessValidity
     }
 
-    /// A name or an address of this server.
+    /// The `Host` value that has passed the check against DNS rebinding.
     let authority: String
     private let credential: Credential?
 

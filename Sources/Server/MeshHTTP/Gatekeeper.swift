@@ -30,23 +30,21 @@ struct Gatekeeper: Sendable {
         return .local
     }
 
-    /// Whether a decision depends only on the request, the settings and an `AccessValidity`.
-    ///
-    /// The site's origins, and whether an invalid cookie stays invalid, can change without a
-    /// commit.
+    /// Whether an access decision holds until tokens or policies change. It does not if it ignored
+    /// an invalid cookie or allowed another server's origin, as those can change at any time.
     func isCacheable(_ access: Access, for request: Request) -> Bool {
         if case .local = access, Self.secret(of: request) != nil { return false }
         return request.headers[.origin].map { configuration.origins.contains($0) } ?? true
     }
 
-    /// The request's authority must have been checked.
+    /// Finds a secret's token and caches it for the connection. Call `checkHost` first.
     private func identify(_ secret: String, in request: Request) throws -> Access? {
         if let known = (request.peer.handlerState as? ConnectionAuth)?.access(for: secret) {
             return known
         }
         let validity: AccessValidity? = tokens.validity
         guard let token = try lookUp(secret) else { return nil }
-        // Published pages can read this origin's storage if `content.listen` was removed.
+        // Without `content.listen`, published pages could steal a session from browser storage.
         if configuration.contentListen == nil, Access.token(token).session?.isPersistent == true {
             throw Problem(.unauthorised, "this session works only at servers with content.listen")
         }

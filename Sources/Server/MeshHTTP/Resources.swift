@@ -7,7 +7,6 @@ internal import MeshTrust
 /// The resources of the API, one property each. A route's handler receives this value and calls
 /// its resource: `{ try $0.tokens.list($1) }`.
 final class Resources: Sendable {
-    /// The routes of each resource, in the order of matching.
     static let routes: [[Route]] = [
         QueryResource.routes, SQLResource.routes, SchemaResource.routes, IndexResource.routes,
         RecordResource.routes, WriteResource.routes, AcknowledgementResource.routes,
@@ -25,7 +24,7 @@ final class Resources: Sendable {
     private let node: MeshNode
     let configuration: APIConfiguration
     let reports: ResponseCache
-    /// Set while a polled report is built.
+    /// The snapshot of the fleet's state that cached reports share; nil to use the live state.
     private let sharedFleet: FleetService?
     let feeds: Quota
     let meter: RequestMeter

@@ -8,7 +8,7 @@ internal import MeshReplication
 /// Finds the sites that are behind or offline, so that a query at the centre can warn that its
 /// result may lack their latest records.
 struct SiteFreshness: Sendable {
-    /// The oldest assessment that is used, in seconds.
+    /// How many seconds the list of stale sites may be cached.
     private static let maxAge: Int = 5
 
     let isCentral: Bool

@@ -38,7 +38,7 @@ struct StartupListeners: Sendable {
         return { @Sendable in try tls.handler() }
     }
 
-    /// The handler must grant nothing by the socket alone, whose mode is set only after binding.
+    /// The socket is made private only after binding, so the handler must not trust its clients.
     private func serveSocket(with handler: some RequestHandler) async throws {
         let path: String = configuration.adminSocket
         let server = HTTPServer(

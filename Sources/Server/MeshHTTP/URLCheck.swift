@@ -38,6 +38,8 @@ struct URLCheck: Sendable {
         guard let listen: Address = own.listen else { return nil }
         let urls: [String] = own.urls
         if urls.isEmpty {
+            // Listening only on loopback is a fault if this server replaces another, its peers are
+            // reachable, and the operator has probably forgotten to set `http.listen`.
             guard !configuration.isListenExplicit,
                 try site.urls().compactMap(Self.address).contains(where: {
                     OwnAddresses.isReachable($0.bareHost)
@@ -71,6 +73,7 @@ struct URLCheck: Sendable {
         return failures.first
     }
 
+    /// Returns the code of the reason why clients cannot use a URL, or nil if none is found.
     private func cause(at url: String, listen: Address) async throws -> String? {
         guard let address: Address = Self.address(of: url) else { return nil }
         let host: String = address.bareHost.lowercased()
@@ -97,7 +100,7 @@ struct URLCheck: Sendable {
         return try !isOwn && isStale(host) ? "not_listening" : nil
     }
 
-    /// Whether an address that this host lacks is on one of its subnets, so NAT cannot explain it.
+    /// Whether this is probably a former address: it is on a local subnet, which rules out NAT.
     private func isStale(_ host: String) throws -> Bool {
         guard let address = IPAddress(host), OwnAddresses.isReachable(host), host != own.shared,
             !configuration.hosts.contains(host), address.bytes.count == 4

@@ -10,7 +10,7 @@ internal import NIOHTTP1
 package struct UnavailableServer: Sendable {
     private struct Handler: RequestHandler {
         func admit(_ request: Request, mayBlock: Bool) -> Admission? {
-            // A restart would not bring the store back.
+            // The liveness probes pass, because a restart would not bring the store back.
             if request.path == "/livez" || request.path == "/healthz" {
                 return Admission(.respond(.plain("ok\n")))
             }

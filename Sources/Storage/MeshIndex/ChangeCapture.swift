@@ -5,9 +5,9 @@ internal import MeshCore
 internal import MeshQuery
 internal import MeshSQL
 
-/// Collects the rows that one transaction replaces in a namespace, for the index's observer.
+/// Collects index rows before and after a transaction, to find the live queries that it affects.
 struct ChangeCapture {
-    /// A page of the feed limits the size of the new rows, but not that of the replaced ones.
+    /// Capturing stops above this total `IndexChange.weight`, as replaced rows can be of any size.
     private static let weightMax: Int = 20_000
 
     private let namespace: String
@@ -40,7 +40,7 @@ struct ChangeCapture {
     /// Call this after the commit.
     func report() {
         guard let observer else { return }
-        // The rows were too large, or the first query may have arrived during the transaction.
+        // Without captured rows, report that any may have changed: a query may have just begun.
         guard isCapturing else { return observer.indexReplaced(namespace) }
         let collator = Collator(locale: tables.definition.locale)
         observer.indexChanged(

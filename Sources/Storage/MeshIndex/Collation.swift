@@ -7,7 +7,7 @@ internal import CSQLite
 package enum Collation {
     private static let prefix = "icu:"
 
-    /// Order and folding may change with it, so index files record it.
+    /// ICU's version. Index files record it, because it can change sort order and folding.
     static var libraryVersion: Int32 { mesh_icu_version() }
 
     package static func isKnown(locale: String) -> Bool { mesh_locale_is_known(locale) }

@@ -26,13 +26,13 @@ struct ConditionSQL {
     /// Whether lists are tested row by row. Otherwise SQLite first collects all that match.
     var probesLists = false
 
-    /// - Parameter list: the list at whose element the paths begin.
+    /// - Parameter list: set if the condition is on one element of this list, with relative paths.
     func sql(_ condition: Condition, list: [String]? = nil, bind: inout Bindings) -> String {
         switch condition {
         case .all(let parts), .any(let parts):
             let isAll = if case .all = condition { true } else { false }
             if parts.isEmpty { return isAll ? "1" : "0" }
-            // With the deepest part first, each level takes one entry of SQLite's parser stack.
+            // Put the deepest part first, so that nesting does not overflow SQLite's parser stack.
             let terms = parts.sorted { $0.depth > $1.depth }.map {
                 sql($0, list: list, bind: &bind)
             }
@@ -58,8 +58,8 @@ struct ConditionSQL {
         }
     }
 
-    /// The column of a condition that only requires it not to be null, which is an index range.
-    /// Lists and objects are stored as null without being null.
+    /// If a condition is equivalent to `column IS NOT NULL`, an index range, returns the column.
+    /// That fails if the field ever holds a list or an object, which is stored as NULL too.
     func nonNullColumn(_ condition: Condition) -> String? {
         guard case .not(.field(let path, .isNull)) = condition, statistics[path, .list] == 0,
             statistics[path, .object] == 0
@@ -177,7 +177,7 @@ struct ConditionSQL {
         guard !head.isEmpty else { return "" }
         let end = head + String(repeating: isBytewise ? "\u{10FFFF}" : "\u{FFFF}", count: 4)
         let (low, high) = (bind.add(.text(head)), bind.add(.text(end)))
-        // SQLite would prefer the bounds of a `BETWEEN` to that of a page's cursor.
+        // Avoid `BETWEEN`, because SQLite would seek to its bound instead of the page's cursor.
         return "\(column.value) >= \(low) AND \(column.value) <= \(high) AND "
     }
 

@@ -4,10 +4,10 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Ties an index file to the history of its store, by two feed positions in the table `place`.
+/// Saves two positions of the store's change feed in the index file's table `place`.
 ///
-/// Row 1 says how far the feed has been applied. Row 2 is the end of the feed at the last read: the
-/// index holds the current state of keys, so a restore to any earlier point invalidates it.
+/// Row 1 says how far the feed has been applied. Row 2 is where the feed ended when records were
+/// last read. The index may hold data up to there, so restoring an older store invalidates it.
 enum IndexCheckpoint {
     private static let appliedRow: Int64 = 1
     private static let readRow: Int64 = 2

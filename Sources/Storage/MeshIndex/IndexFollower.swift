@@ -42,7 +42,7 @@ package final class IndexFollower: Sendable {
         /// The feed epoch of `position`. A new epoch may expose records that the feed never
         /// reported.
         var epoch: [UInt8] = []
-        /// The file's position lags while only other namespaces change.
+        /// The position in the file. It lags while only namespaces without an index change.
         var savedPosition = FeedPosition.beginning
         var stepsSinceSave = 0
         /// Whether a namespace is being added to `indexes`, so that no change may be skipped.
@@ -54,7 +54,7 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
-    /// Whether the feed has forgotten removals after a position. A standby's feed throws instead.
+    /// Whether the feed has dropped removal entries after a position, which forces a rebuild.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     /// Serialises all changes to the index.
@@ -76,8 +76,7 @@ package final class IndexFollower: Sendable {
     // MARK: Following
 
     /// Starts to build a namespace's tables, unless they match its definition and its policy.
-    ///
-    /// - Returns: A test for matching tables.
+    /// Returns a predicate that tells whether given tables match.
     @discardableResult
     func require(_ namespace: String) throws -> (NamespaceIndex?) -> Bool {
         let definition: IndexDefinition =
@@ -86,7 +85,7 @@ package final class IndexFollower: Sendable {
         func isCurrent(_ index: NamespaceIndex?) -> Bool {
             index?.tables.definition == definition && index?.tables.audience == audience
         }
-        // Only a change has to queue behind the indexing of other namespaces.
+        // Avoid the queue if the tables are current, as it may be busy with other namespaces.
         if !isCurrent(state.withLock { $0.indexes[namespace] }) {
             try queue.sync { try self.startBuild(namespace, definition, audience: audience) }
         }
@@ -233,8 +232,8 @@ package final class IndexFollower: Sendable {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
-            // Beyond the target, the store's caches may hold older records, which a live query
-            // would keep. Those changes are applied and reported once more.
+            // Advance no further than the target. For later changes the store's caches may still be
+            // stale, so those are applied again, and live queries get a second notification.
             let reached = page.position == position ? target : min(page.position, target)
             var captures: [ChangeCapture] = []
             try database.write { db in
@@ -314,12 +313,12 @@ package final class IndexFollower: Sendable {
             state.stepsSinceSave += 1
             return (state.savedPosition, state.position, state.stepsSinceSave)
         }
-        // A restart would read the skipped changes, or rebuild if the feed has forgotten them.
+        // Save now and then, or a restart would reread the skipped changes or have to rebuild.
         if saved < position, steps >= Self.unsavedStepsMax || hasMissedPurge(saved) {
             // After a failure the older position stays valid, and the next call tries again.
             try? queue.sync { try savePosition() }
         }
-        // A busy reader or a full disk only postpones it.
+        // An error, such as a busy reader or a full disk, only postpones the vacuum.
         try? database.withWriter { db in try vacuum.withLock { try $0.step(db) } }
     }
 
@@ -362,14 +361,14 @@ package final class IndexFollower: Sendable {
             if try db.integer("PRAGMA user_version") != Self.format {
                 guard try !db.tableExists("namespace") else { throw Outdated() }
                 try db.execute(sql: Self.schema + "PRAGMA user_version = \(Self.format)")
-                // A new file holds nothing of earlier erasures.
+                // A new file contains no erased records, so mark all erasures as applied.
                 try IndexScrub.save(try store.erasureMarks(), in: db)
             }
             guard let position: FeedPosition = try IndexCheckpoint.resume(in: db, from: store)
             else {
                 throw Outdated()
             }
-            // Tables that were being filled when the process ended.
+            // Drop the tables that were still being filled when the process ended.
             try Self.drop("WHERE whole = 0", db)
             var indexes: [String: NamespaceIndex] = [:]
             for (name, tables) in try Self.catalogue("WHERE whole = 1", db) {

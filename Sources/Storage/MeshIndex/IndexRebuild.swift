@@ -14,7 +14,7 @@ internal import MeshStore
 /// B-tree pages keep stale cells. Dropping a table zeroes all of its pages.
 package struct IndexRebuild {
     private static let batchSize = 500
-    /// A query that has chosen the old tables opens its snapshot within this time, or is retried.
+    /// How long the old tables stay for queries that have chosen them. A slower query is retried.
     private static let grace = Duration.seconds(1)
 
     /// The definition changed or the index was discarded, which dropped the old tables.
@@ -36,7 +36,7 @@ package struct IndexRebuild {
             while try !truncateLog() { try await Task.sleep(for: .milliseconds(500)) }
         } catch {
             if error is CancellationError || isOutage(error) { throw error }
-            // Removing the files needs neither free space nor intact pages.
+            // Delete the whole index instead, which works even on a full disk or a corrupt file.
             index.discard()
         }
     }
@@ -145,7 +145,7 @@ package struct IndexRebuild {
         try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
     }
 
-    /// No namespace has a space in its name.
+    /// The temporary name of the new tables. It is unique, because no namespace contains a space.
     private var spareName: String { namespace + " rebuild" }
 
     /// - Returns: false if a running query still reads the log.

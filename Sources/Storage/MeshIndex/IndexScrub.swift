@@ -28,7 +28,7 @@ package struct IndexScrub: Sendable {
                 try save([namespace: mark])
             }
         } catch let error as SQLError where !isOutage(error) {
-            // Removing the files needs neither free space nor intact pages.
+            // Delete the whole index instead, which works even on a full disk or a corrupt file.
             index.discard()
             throw error
         }

@@ -8,7 +8,7 @@ internal import MeshSQL
 
 /// Updates the tables of one namespace within a transaction. Call `finish` before it commits.
 struct IndexWriter {
-    /// A field's position in `IndexTables.allFields`, and a shape that a record has there.
+    /// The key of one statistics counter: a position in `IndexTables.allFields` and a `Cell.Shape`.
     private struct Tally: Hashable {
         let field: UInt8
         let shape: UInt8
@@ -23,7 +23,7 @@ struct IndexWriter {
         self.db = db
     }
 
-    /// Replaces the rows of a key; nil removes them. Scopes of earlier policies are ignored.
+    /// Replaces a key's rows; nil removes them. Skips records for a namespace's former audience.
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
         let rowKey: [SQLValue] = Self.rowKey(of: key, in: scope)
@@ -61,6 +61,7 @@ struct IndexWriter {
         ) { (id: $0.value(0), counted: $0.bytes(1)) }
         for row in rows {
             let id: [SQLValue] = [row.id]
+            // `counted` lists the (field, shape) pairs that the row added to the statistics.
             var counted = row.counted[...]
             while let field = counted.popFirst(), let shape = counted.popFirst() {
                 changes[Tally(field: field, shape: shape), default: 0] -= 1

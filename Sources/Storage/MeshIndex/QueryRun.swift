@@ -43,7 +43,6 @@ package struct ResultPage: Sendable {
 struct QueryRun {
     private typealias Address = (name: KeyName, entry: Int)
 
-    /// The most joined records that are shown with one record.
     private static let joinedMax = 50
     /// A page ends once its values exceed this.
     private static let bytesMax = 4 << 20
@@ -101,9 +100,7 @@ struct QueryRun {
         return token.description.utf8.count <= PageToken.bytesMax ? token : nil
     }
 
-    /// Stores the matches, to count and sort them without searching again.
-    ///
-    /// - Returns: their number.
+    /// Stores the matches in a temporary table for counting and sorting, and returns their number.
     private func collect() throws -> Int {
         if try db.integer("SELECT 1 FROM temp.sqlite_master WHERE name = 'hit'") == 0 {
             // Without statistics, SQLite assumes a million matches. It then reads all records into
@@ -123,7 +120,7 @@ struct QueryRun {
         return db.changesCount
     }
 
-    /// `CROSS JOIN` starts from the matches. Otherwise SQLite reads the field's whole index.
+    /// Counts a facet's values. `CROSS JOIN` keeps SQLite from reading the field's whole index.
     private func counts(of path: FieldPath) throws -> [(value: Scalar, count: Int)] {
         guard let column = tables.column(of: path, in: "v") else { return [] }
         let table = tables.list(path.list).map { "\(tables.elements($0)) v ON v.doc" }

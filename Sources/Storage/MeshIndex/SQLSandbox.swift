@@ -40,7 +40,6 @@ final class SQLSandbox {
     /// The columns that the statement uses, by namespace.
     private(set) var columnsRead: [String: [SQLView.Column]] = [:]
 
-    /// Opens the index file, and exposes the given namespaces.
     init(_ path: String, _ indexes: [String: IndexTables], within time: Duration) throws {
         let (seconds, atto) = time.components
         deadline =

@@ -3,9 +3,10 @@
 internal import MeshRules
 package import MeshStore
 
-/// Keeps every defined index current on a standby, so that a takeover finds them ready.
+/// Keeps the query indexes current on a standby, which is a process that waits to take over a
+/// PostgreSQL store. It follows the change feed, builds new indexes and removes erased records.
 package struct StandbyIndexer: Sendable {
-    /// This is well below the two seconds for which the feed announces an erased key.
+    /// This must be well below two seconds, after which the feed drops an erased key's entry.
     private static let followInterval: Duration = .milliseconds(250)
     private static let upkeepInterval: Duration = .seconds(1)
     private static let failurePause: Duration = .seconds(60)

@@ -46,9 +46,7 @@ package enum StoredDefinition {
             .filter { Name.isValidNamespace($0) }
     }
 
-    /// The documents to write together, by key; nil deletes one.
-    ///
-    /// - Parameter definition: nil to remove the index.
+    /// The documents that store a definition, or remove it if nil. A nil document deletes its key.
     package static func documents(
         of definition: IndexDefinition?, for namespace: String
     ) -> [(name: String, document: [UInt8]?)] {

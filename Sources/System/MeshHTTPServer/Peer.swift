@@ -30,7 +30,7 @@ package final class Peer: Sendable {
         set { storedState.withLock { $0 = newValue } }
     }
 
-    /// Counts a cached response. The first call in each period returns and resets the count.
+    /// Counts a cached response. Returns and resets the count once per period, and otherwise nil.
     package func countReplay(in period: Int) -> Int? {
         replays.wrappingAdd(1, ordering: .relaxed)
         guard replayPeriod.load(ordering: .relaxed) != period else { return nil }

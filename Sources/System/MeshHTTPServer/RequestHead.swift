@@ -79,7 +79,7 @@ final class RequestHead: Sendable {
 /// The query of a target, in the format application/x-www-form-urlencoded.
 struct QueryString: Sendable {
     private(set) var text: String = ""
-    /// Omits those with a malformed escape, and repairs invalid UTF-8.
+    /// The decoded parameters, without those that have a bad escape. Invalid UTF-8 is replaced.
     private(set) var parameters: [(name: String, value: String)] = []
     /// The first parameter with either fault, as it was sent.
     private(set) var malformed: String?

@@ -15,7 +15,7 @@ package struct Response: Sendable {
     package var status: HTTPResponseStatus
     package var headers: Fields
     package var body: Body
-    /// Whether it streams until either side closes. Such feeds are too many to compress.
+    /// Whether the body streams until either side closes. Such streams are too many to compress.
     package var isEndless = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
     package var compressedBodies: CompressedBodies?
@@ -23,7 +23,7 @@ package struct Response: Sendable {
     package var isCurrent: (@Sendable () -> Bool)?
     /// The handler's name for the error that it reports.
     package var errorCode: String?
-    /// Whether the client asked for a wait, so that its delay says nothing about this server.
+    /// Whether the client asked to wait, as for replication. Such a delay is not a fault.
     package var hasWaited: Bool = false
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {

@@ -132,6 +132,7 @@ package final class PQConnection {
         func field(_ code: Unicode.Scalar) -> String? {
             PQresultErrorField(result, Int32(code.value)).map { String(cString: $0) }
         }
+        // The field C is the SQLSTATE, V and S are the severity, and M is the message.
         guard let state = field("C") else { return lastError }
         // The class 08 is "connection exception", and 40003 is "statement completion unknown".
         let endsSession: Bool =

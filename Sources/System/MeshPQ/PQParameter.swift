@@ -5,7 +5,7 @@ package struct PQParameter: Sendable {
     let type: UInt32
     let bytes: [UInt8]?
 
-    /// The server infers the type 0, and nil bytes are NULL.
+    /// `type` is a type OID, or 0 to let the server infer it. Nil bytes mean NULL.
     package init(type: UInt32 = 0, bytes: [UInt8]?) {
         self.type = type
         self.bytes = bytes

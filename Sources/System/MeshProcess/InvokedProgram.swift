@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 
-/// Which program to run in the packaged executable, which contains both.
+/// Which of `meshd` and `meshctl` to run. The packaged executable contains both.
 package enum InvokedProgram: String {
     case meshd, meshctl
 

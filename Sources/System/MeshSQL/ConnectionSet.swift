@@ -8,7 +8,7 @@ internal import Synchronization
 final class ConnectionSet: Sendable {
     private struct State {
         var all: [Connection] = []
-        /// The last one to return is lent first, because its caches are warm.
+        /// The most recently returned connection is lent first, because its caches are warm.
         var idle: [Connection] = []
         var isClosed: Bool = false
     }

@@ -2,7 +2,7 @@
 
 /// One writing connection and a limited number of reading ones, used on the caller's thread.
 ///
-/// A call waits until a connection is free, so a closure must not ask for another of its own kind.
+/// A call waits for a free connection, so nesting two reads or two writes can deadlock.
 public final class DatabasePool: Sendable {
     /// A reader is locked out only while another connection recovers or removes the log.
     private static let readerTimeoutMilliseconds: Int32 = 10_000

@@ -42,8 +42,8 @@
         static func verify(_ der: [UInt8], issuer: [UInt8]) -> Bool {
             let isSigned: Bool? = try? withCertificate(der) { x509, _ in
                 try withCertificate(issuer) { authority, _ in
-                    // With RSA, a forger could construct a key pair that fits a given signature.
-                    // The same holds for custom curve parameters, which BoringSSL rejects.
+                    // Accept only ECDSA. With RSA, or with the custom curves that BoringSSL
+                    // rejects, a forger could construct a key pair that fits a given signature.
                     guard X509_get_signature_nid(x509) == NID_ecdsa_with_SHA256,
                         let key = X509_get0_pubkey(authority)
                     else { return false }

@@ -16,7 +16,7 @@ package struct Renewal: Sendable {
             throw X509Error("a renewal must have 2 certificates, not \(sequence.count)")
         }
         (certificate, authority) = (sequence[0], sequence[1])
-        // A server has no copy of its authority, but recognises it by the original's signature.
+        // A server has no copy of its CA, so it trusts the enclosed one if it signed the original.
         guard original.isSigned(by: authority), certificate.isSigned(by: authority) else {
             throw X509Error("the renewal is not signed by the certificate's authority")
         }

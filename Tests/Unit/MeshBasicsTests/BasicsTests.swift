@@ -5,6 +5,8 @@ import MeshBasics
 import MeshProcess
 import Testing
 
+/// The server links only FoundationEssentials, and has its own helpers for text, dates, files and
+/// subprocesses. The text helpers are compared with full Foundation.
 @Suite struct `Replacements for full Foundation` {
     @Test(arguments: [
         "", " ", "a\r\n", "\u{a0}\u{200b}a b\u{2028}", " \u{301}a", "é/+~😀", "%", "%2", "%zz",

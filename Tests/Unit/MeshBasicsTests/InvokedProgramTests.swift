@@ -3,6 +3,9 @@
 import MeshProcess
 import Testing
 
+/// One executable contains both `meshd` and `meshctl`. It chooses by the name it was invoked under,
+/// then by its file name. A renamed copy is `meshctl` if it has "ctl" in its name or is given a
+/// subcommand. Each case is a command line, the executable's path and the expected program.
 @Test(arguments: [
     ("/usr/bin/meshd peers", "/usr/bin/meshctl", "meshd"),
     ("link --help", "/usr/bin/meshctl", "meshctl"),

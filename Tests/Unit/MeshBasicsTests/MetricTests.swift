@@ -3,6 +3,8 @@
 import MeshBasics
 import Testing
 
+/// Checks the Prometheus text format with a 64-bit counter that a `Double` would round, and labels
+/// with a backslash, a newline, and a quote followed by a combining accent.
 @Test func `a metric has exact values and escaped labels`() {
     let samples: [Metric.Sample] = [
         .init(UInt64.max, suffix: "_count"), .init(0.5, ("a", "\\\n"), ("b", "\"\u{301}")),

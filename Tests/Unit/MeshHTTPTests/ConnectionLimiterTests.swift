@@ -12,6 +12,8 @@ private final class EvictionLog: Sendable {
     func record(_ name: String) { names.withLock { $0.append(name) } }
 }
 
+/// Unauthenticated clients must not lock out authenticated ones. The limiter under test has 8 slots
+/// for authenticated connections, of which one host may use 4, and a pool of 4 for the others.
 @Suite struct `The connection limiter` {
     private let evicted = EvictionLog()
 
@@ -39,6 +41,7 @@ private final class EvictionLog: Sendable {
         for (number, channel) in anonymous.enumerated() {
             #expect(connect(connections, channel, number + 2))
         }
+        // Of the 998 unauthenticated connections, only 4 fit in the pool.
         #expect(evicted.all.count == 994)
         #expect(!evicted.all.contains("1"))
         // Another app gets in although the unauthenticated pool is full.

@@ -6,6 +6,9 @@ import Testing
 
 @testable import Mesh
 
+/// `EngineHandle` queues inputs for the replication engine, and wakes it as seldom as possible. A
+/// lazy input may wait for the next wake-up, and `batching` postpones wake-ups until a store
+/// transaction ends. The fixture counts wake-ups in place of an engine.
 @Suite("The engine's queue") final class EngineHandleTests: Sendable {
     private let handle = EngineHandle()
     private let counter = Mutex<Int>(0)

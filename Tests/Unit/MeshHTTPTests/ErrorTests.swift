@@ -4,6 +4,8 @@ import Foundation
 import MeshAPI
 import Testing
 
+/// Each API error code has an entry with its HTTP status, whether the request may have taken effect
+/// (`remains`), and advice on retrying (`again`). Clients rely on the manual's copy of that table.
 @Suite struct `The error catalogue` {
     /// The rows of the table in Errors.md, by error code.
     private func rows() throws -> [String: [String]] {

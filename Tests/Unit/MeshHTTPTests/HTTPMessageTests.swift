@@ -10,6 +10,8 @@ import NIOHTTP1
 import Synchronization
 import Testing
 
+/// Tests the API's message handling without a socket: the fast `JSONWriter`, which must produce the
+/// same bytes as `Codable`, the strict JSON parser, compression and request targets.
 @Suite("Encoding and parsing of HTTP messages")
 struct HTTPMessageTests {
     private static let texts = [
@@ -127,6 +129,7 @@ struct HTTPMessageTests {
             }
             let first = sent.withLock { $0 }
             #expect(first.readableBytesView.first == magic)
+            // A copy with another body must get the cached bytes, which proves the reuse.
             var changed = response
             changed.body = .bytes(ByteBuffer(repeating: 8, count: byteCount))
             let second = changed.compressed(for: request)

@@ -4,6 +4,7 @@ import Testing
 
 @testable import MeshHTTPServer
 
+/// Tests the parsers of `If-Match` and `If-None-Match` (`TagList`) and of `Accept` (RFC 9110).
 @Suite struct `Header parsing` {
     @Test(arguments: [
         ("\"a\"", ["a"]), ("W/\"a\"", ["a"]), (" \"a\" , W/\"b\",\"c,d\"", ["a", "b", "c,d"]),

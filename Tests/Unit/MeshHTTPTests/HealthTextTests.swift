@@ -7,6 +7,8 @@ import Testing
 
 @testable import Mesh
 
+/// Servers report health issues as a code with parameters, and `HealthText` words them for
+/// operators. The subject `s1/a` is the server `a` at the site `s1`.
 @Suite struct `The text of a health issue` {
     @Test(arguments: [(10_800, "3 h ahead of"), (-10_799, "3 h behind"), (300, "5 min ahead of")])
     func `gives the size and direction of a clock error`(seconds: Int, phrase: String) {

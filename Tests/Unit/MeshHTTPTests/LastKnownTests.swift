@@ -4,6 +4,8 @@ import Testing
 
 @testable import Mesh
 
+/// `LastKnown` returns the previous value when a read hangs, as on a frozen disk. A caller stops
+/// waiting for the read when its `giveUp` closure returns.
 @Suite struct `A last known value` {
     private let never: @Sendable () async throws -> Void = {
         try await Task.sleep(for: .seconds(600))
@@ -13,6 +15,7 @@ import Testing
         let known = LastKnown(0)
         let (disk, thaw) = AsyncStream.makeStream(of: Void.self)
         let (began, begin) = AsyncStream.makeStream(of: Void.self)
+        // Each read adds 1. The second read signals that it has begun, and hangs until `thaw`.
         let read: LastKnown<Int>.Read = { last in
             if last == 1 {
                 begin.finish()
@@ -22,6 +25,7 @@ import Testing
         }
         let first = try await known.value(read: read, giveUp: never)
         #expect(first == 1)
+        // These callers give up once the second read hangs, and get the previous value.
         for _ in 0..<3 {
             let value = try await known.value(read: read) { for await _ in began {} }
             #expect(value == 1)

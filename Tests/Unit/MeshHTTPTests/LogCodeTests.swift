@@ -4,6 +4,7 @@ import Foundation
 import Mesh
 import Testing
 
+/// Operators filter logs by code, so the manual's table in Logs.md must match `LogCode`.
 @Suite struct `The reference of log codes` {
     @Test func `lists every code with its level and subsystem`() throws {
         let repository = URL(filePath: #filePath).deletingLastPathComponent()

@@ -8,6 +8,8 @@ import Testing
 
 @testable import MeshHTTP
 
+/// The OpenAPI document is generated from the route table. Client generators need it to be complete
+/// and free of duplicate names.
 @Suite struct `The OpenAPI document` {
     private func document() throws -> [String: Any] {
         let data = Data(OpenAPI.document.readableBytesView)

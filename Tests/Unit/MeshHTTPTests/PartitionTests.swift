@@ -9,6 +9,8 @@ import Testing
 @testable import Mesh
 @testable import MeshHTTP
 
+/// Each shard of the centre owns a hash range of sites. A feed across all shards has a cursor with
+/// one `RANGE=CURSOR` part per shard. Here `a-b-1` and `c-d-2` are opaque cursors of single shards.
 @Suite struct `The cursor of a change feed across shards` {
     /// The site `s2` hashes into the lower half, and `s1` into the upper.
     let halves = [SiteRange(0...0x7fff), SiteRange(0x8000...0xffff)]
@@ -40,6 +42,8 @@ import Testing
     }
 }
 
+/// Shards forward requests to each other in frames. A sender may have 4 frames outstanding, and the
+/// receiver returns credit for more as it consumes them.
 @Suite struct `A relayed call between shards` {
     @Test func `refuses data beyond its flow-control window`() {
         let call = RelayCall { _ in }

@@ -3,13 +3,17 @@
 import MeshHTTPServer
 import Testing
 
+/// A client has a credit of time, and earns one second for every 500 bytes. A response starts with
+/// 60 s and a request body with 10 s. Both are capped at 60 s, and a discarded body at 10 s. A
+/// large burst lets the reader of a response pause for up to 300 s.
 @Suite struct `The timeout rule for slow HTTP transfers` {
     private struct Ending: Equatable {
         let second: Int
         let violation: ProgressRule.Violation
     }
 
-    /// Runs a transfer for a day, given its byte counts at each second.
+    /// Simulates up to a day, and returns when and why the rule ends the transfer, if it does. The
+    /// closures give the total bytes available and transferred at each second.
     private func ending(
         _ limits: ProgressRule.Limits, available: (Int) -> Int = { _ in .max },
         transferred: (Int) -> Int

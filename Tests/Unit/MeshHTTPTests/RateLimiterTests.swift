@@ -4,6 +4,8 @@ import MeshHTTPServer
 import NIOCore
 import Testing
 
+/// The limiter under test allows each client 10 requests per second, and tracks 2 clients
+/// separately. Any further clients share one allowance.
 @Suite struct `A rate limiter` {
     private let limiter = RateLimiter<Int>(perSecond: 10, capacity: 2)
 

@@ -7,8 +7,10 @@ import Testing
 
 @testable import MeshHTTP
 
+/// Checks invariants of the whole route table, so that a new route cannot break them unnoticed. A
+/// route's placement says which shard of the centre serves it; each shard owns some of the sites.
 @Suite struct `The routes` {
-    /// The paths that a template matches with a rest of up to eight segments. Nil is any segment.
+    /// Expands a template's multi-segment variable to 1 to 8 segments. Nil stands for any segment.
     private func patterns(of template: PathTemplate) -> [[String?]] {
         (1...8).map { restLength in
             template.segments.flatMap { segment -> [String?] in

@@ -3,6 +3,8 @@
 import MeshQuery
 import Testing
 
+/// `QueryDirectory` finds the live queries that a write may affect without testing them all. Here
+/// the write moves the open restaurant order `7/soup` at site `s8` from table 500 to table 600.
 struct QueryDirectoryTests {
     private let state = FieldPath(list: nil, names: ["state"])
     private let table = FieldPath(list: nil, names: ["table"])
@@ -18,6 +20,7 @@ struct QueryDirectoryTests {
     func visitsFew() {
         let change = IndexChange(
             key: "7/soup", site: "s8", before: [row(table: 500)], after: [row(table: 600)])
+        // Registers 1,000 queries for open orders, which `vary` makes distinct by their ID.
         func check(finds expected: Set<Int>, _ vary: (inout Query, Int) -> Void) {
             var directory = QueryDirectory(of: "orders")
             for id in 0..<1000 {
@@ -27,6 +30,7 @@ struct QueryDirectoryTests {
                 directory.insert(id, QueryFootprint(query, words: []))
             }
             let found: Set<Int> = directory.candidates(for: change)
+            // Two early queries may be registered under the state and the site that all share.
             #expect(found.isSuperset(of: expected) && found.count <= expected.count + 2)
             for id in 0..<1000 { directory.remove(id) }
             #expect(directory.isEmpty && directory.candidates(for: change).isEmpty)

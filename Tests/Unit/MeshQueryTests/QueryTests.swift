@@ -4,6 +4,8 @@ import MeshCore
 import MeshQuery
 import Testing
 
+/// Queries arrive as JSON selectors (CouchDB's Mango) or as URL filters (PostgREST). These tests
+/// cover parsing and validation only, without an index.
 @Suite struct `A query` {
     private func read(_ json: String) throws -> Query {
         try QueryReader.query(Array(json.utf8), of: "products", at: "s1")
@@ -77,6 +79,8 @@ import Testing
     }
 }
 
+/// An index definition lists the fields to extract from each JSON record. `v[].c` is the member `c`
+/// of each element of the list `v`, and a suffix such as `:number` converts the value.
 @Suite struct `Field extraction` {
     @Test func `returns the indexed fields, list elements and text of a value`() throws {
         let definition = try IndexDefinition(
@@ -87,6 +91,7 @@ import Testing
         let value =
             #"{"name":"Tomaten","price":"4.5","size":{"width":7,"x":[1]},"v":[{"c":"r","n":1},{"n":2,"z":{}}],"tags":["a",true]}"#
         let extract = FieldExtractor(definition).extract(Array(value.utf8))
+        // The first field is always the built-in `_value`, which this object lacks.
         #expect(extract.fields.map(\.value) == [.null, .number(4.5), .integer(7)])
         #expect(
             extract.elements.map { $0.map { $0.map(\.value) } } == [

@@ -3,6 +3,7 @@
 import MeshQuery
 import Testing
 
+/// Queries and schemas take ECMA-262 patterns, which are translated to RE2 to match in linear time.
 @Suite struct `A regular expression` {
     @Test(arguments: [
         ("blue", "dark blue", true), ("^blue", "dark blue", false), ("^b.*e$", "blue", true),
@@ -35,6 +36,7 @@ import Testing
     }
 }
 
+/// A namespace may have a JSON Schema that written values must match. `menu` describes a menu item.
 @Suite struct `A schema` {
     private let menu = """
         {"$schema":"https://json-schema.org/draft/2020-12/schema","type":"object",

@@ -2,8 +2,7 @@
 
 /// Maps byte prefixes to ids. Finding all prefixes of a key takes one lookup per distinct length.
 package struct PrefixTable: Sendable {
-    /// Callers truncate prefixes to this length, which bounds hashing and only adds false
-    /// positives.
+    /// Callers truncate prefixes to this length. That bounds hashing and only adds false positives.
     package static let bytesMax: Int = 64
 
     private var byLength: [Int: [ArraySlice<UInt8>: Set<Int>]] = [:]

@@ -9,7 +9,9 @@ package struct QueryDirectory: Sendable {
     private enum TermKey: Hashable {
         case value(FieldPath, Scalar)
         case text(FieldPath)
+        /// A statistic that the query's warnings report.
         case count(ShapeCount)
+        /// Full-text relevance, which any change of searched text can alter.
         case ranks
     }
 

@@ -2,7 +2,7 @@
 
 /// Decides whether a write can change the result of a live query. It may give false positives.
 package struct QueryFootprint: Sendable {
-    /// What the current result shows, which rules out further writes.
+    /// The extent of the current result. Writes outside it need not rerun the query.
     package struct Page: Sendable {
         /// The last row, if more matches follow it.
         let end: PageToken.Cursor?
@@ -15,17 +15,17 @@ package struct QueryFootprint: Sendable {
 
     /// Search words are truncated to this length, because matching more costs more than it saves.
     private static let wordBytesMax: Int = 32
-    /// Matching delays every reader of the index, so beyond this much work the query runs instead.
+    /// Above this many comparisons the query is just rerun, as matching delays the index's readers.
     private static let workMax: Int = 10_000
 
     package let query: Query
     /// The total weight of the changes in one update that are worth testing against the query.
     package let weightMax: Int
-    /// The counts that its warnings report, by namespace. They cover records that do not match.
+    /// The statistics in the query's warnings, by namespace. Even non-matching records change them.
     let counts: [String: Set<ShapeCount>]
     private let words: [ArraySlice<UInt8>]
 
-    /// - Parameter words: each is a part of the folded text of every match.
+    /// - Parameter words: the folded search words, which every match must contain.
     package init(_ query: Query, words: [String]) {
         self.query = query
         self.words = words.map { ArraySlice($0.utf8.prefix(Self.wordBytesMax)) }
@@ -75,7 +75,7 @@ package struct QueryFootprint: Sendable {
         guard let end, !query.wantsTotal, query.facets.isEmpty, !isRanked,
             (before + after).allSatisfy({ matcher.sorts($0, after: end, by: query.orders) })
         else { return true }
-        // The result says whether there is a next page, and this may have been its only row.
+        // The change lies beyond the page. It matters only if it may have emptied the next page.
         return !before.isEmpty && !after.contains { verdict(on: $0, matcher) == .yes }
     }
 

@@ -98,8 +98,8 @@ package struct RowMatcher {
         }
     }
 
-    /// Looks only for the pattern's literal parts. SQLite ends a pattern at a NUL, and reads some
-    /// different characters as U+FFFD, whose first byte is 0xEF.
+    /// Whether a text contains the literal parts of a `LIKE` pattern. A pattern with NUL or the
+    /// byte 0xEF always passes: SQLite stops at NUL, and reads some other characters as U+FFFD.
     private static func mayBe(_ text: String, like pattern: String, ignoresCase: Bool) -> Bool {
         if pattern.utf8.contains(where: { $0 == 0 || $0 == 0xEF }) { return true }
         if ignoresCase {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The JSON Schema keywords that validate a value without applying a subschema to it.
+// The JSON Schema keywords that validate a value without applying a subschema to it. Each lookup or
+// hash is charged 16 extra bytes, so that it costs at least one step of the budget.
 
 extension SchemaNode.General {
     func mismatch(

@@ -47,7 +47,7 @@ struct SchemaNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
         return point > 18 ? .max : Int(description)
     }
 
-    /// Whether `isMultiple(of:)` takes this number.
+    /// Whether `isMultiple(of:)` accepts this divisor. Up to 19 digits always fit in 64 bits.
     var isDivisor: Bool { sign > 0 && digits.count <= 19 }
 
     func isMultiple(of divisor: SchemaNumber) -> Bool {

@@ -7,7 +7,6 @@ internal import MeshCore
 /// It is stored in `_schemas@all` under the namespace's name. A server validates the writes of its
 /// own clients, and never records from peers, which were accepted under the schema known there.
 package struct ValueSchema: Sendable {
-    /// The media type of the record.
     package static let contentType = "application/schema+json"
 
     /// Why a value is refused.

@@ -13,7 +13,6 @@ struct Listener {
     let host: String
     var port: Int
 
-    /// Every listener of a server with these settings.
     static func all(in settings: Settings) -> [Listener] {
         let (mesh, api) = (settings.mesh, settings.api)
         let http: [(String, String?)] = [

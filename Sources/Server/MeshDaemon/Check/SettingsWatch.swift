@@ -8,7 +8,8 @@ import MeshCore
 import MeshCrypto
 import MeshHTTP
 
-/// Runs `meshd --check` when the settings file, or a file that it names, has changed.
+/// Runs `meshd --check` when the settings file, or a file that it names, has changed. A failure is
+/// reported as a health issue, before it can prevent the next start.
 struct SettingsWatch: Sendable {
     private static let interval: Duration = .seconds(5)
     /// A failed check is repeated, because its cause may lie elsewhere, such as in a busy port.
@@ -40,7 +41,7 @@ struct SettingsWatch: Sendable {
             let current: [Digest?] = paths.map(Self.hash)
             unchanged = current == previous ? unchanged + 1 : 0
             previous = current
-            // The first interval lets an edit of several files finish.
+            // Wait for one interval without changes, so that an edit of several files can finish.
             if current != valid, unchanged % Self.intervalsPerRetry == 1 {
                 do {
                     try await ReloadCheck.run(source)

@@ -42,7 +42,7 @@ struct StartCheck {
                 throw SetupError(
                     "\(listener.setting) and \(other.setting) both use port \(listener.port)")
             }
-            // The running server releases its own ports when it restarts.
+            // If the running server has this port, test only the host: a restart frees the port.
             let isOwn: Bool = ServerClaim.exists(on: directory.path, port: listener.port)
             try (isOwn ? listener.on(port: 0) : listener).probe()
         }
@@ -68,7 +68,7 @@ struct StartCheck {
             ? ["the keys are not in \(directory.path) and were not checked"] : []
     }
 
-    /// Root can read files that the service's user cannot, such as a new TLS key.
+    /// Switches from root to the data directory's owner, who may be unable to read some files.
     private func becomeOwner() throws -> String? {
         var status = stat()
         guard geteuid() == 0, stat(directory.path, &status) == 0, status.st_uid != 0,

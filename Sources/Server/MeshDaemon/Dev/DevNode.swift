@@ -19,7 +19,6 @@ struct DevNode: Sendable {
 
     var meshAddress: String { mesh.localAddress }
 
-    /// A new client of the node's admin socket.
     func admin(timeout: Duration = .seconds(30)) -> NodeClient {
         NodeClient(.socket(data + "/admin.sock"), timeout: timeout)
     }

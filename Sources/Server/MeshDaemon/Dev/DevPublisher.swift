@@ -9,7 +9,7 @@ import MeshIdentity
 import MeshSetup
 import MeshTrust
 
-/// Publishes the first release of a channel, and leaves its keys where `meshctl` expects them.
+/// Publishes files as a content channel's first release, and saves its signing keys for `meshctl`.
 struct DevPublisher {
     let channel: String
     let directory: DevDirectory
@@ -54,6 +54,7 @@ struct DevPublisher {
         for (name, bytes) in files {
             try DataDirectory.write(bytes, to: "\(directory.keys)/\(name)", mode: 0o600)
         }
+        // Releases have even versions. The odd one after each is reserved for its rollback.
         let release = Release(
             channel: channel, number: ReleaseNumber(epoch: 1, version: 2), audience: .all,
             manifest: Manifest.id(ofManifest: manifest.encoded),

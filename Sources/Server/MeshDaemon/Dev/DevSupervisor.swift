@@ -43,7 +43,7 @@ final class DevSupervisor: Sendable {
     /// Starts a node unless it is running.
     func start(_ node: DevNode) { continuation.yield(.start([node])) }
 
-    /// Ends a node without letting it hand anything over.
+    /// Kills a node without a clean shutdown.
     func crash(_ node: DevNode) {
         if let process = running[node.name] { kill(process, SIGKILL) }
     }

@@ -49,7 +49,7 @@ struct GivenSetting {
         self.init(setting, value: value, origin: origin)
     }
 
-    /// Items are names and addresses. One with list syntax left in it would never match anything.
+    /// Converts a list of names or addresses. Refuses an item that still contains list syntax.
     init(_ setting: Setting, items: [String], origin: String) throws(SettingsError) {
         let items = items.map { $0.stripped }
         for item in items {

@@ -23,7 +23,7 @@ struct GivenSettings {
         if let file { try add(SettingsFile(path: file).read()) }
     }
 
-    /// Adds the settings of one source, below those added before.
+    /// Adds the settings of one source. Those that were added earlier take precedence.
     private mutating func add(_ settings: [GivenSetting]) throws(SettingsError) {
         var source: [String: GivenSetting] = [:]
         for setting in settings {

@@ -25,7 +25,7 @@ package struct LockedAPIServer: Sendable {
         }
     }
 
-    /// After a power cut, the host may get its address later than this process starts.
+    /// Retries binding, because after a power cut the host may get its address late.
     private func serve(_ audience: APIHandler.Audience) async {
         let announced: [String] = listeners.configuration.isAnnounced ? [lock.announcedHost] : []
         let handler = LockedHandler(

@@ -38,7 +38,7 @@ struct LockedHandler: RequestHandler {
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
 
     private func verdict(_ request: Request) throws -> Admission.Verdict {
-        // A restart would not help. `/healthz` fails, because clients take it for readiness.
+        // Liveness passes, as a restart would not help. `/healthz` means ready, so it fails.
         if request.path == "/livez" { return .respond(.plain("ok\n")) }
         if audience == .monitors { throw Self.refusal }
         guard request.path == "/v1/lock" || request.path == UnlockPage.path else {

@@ -25,7 +25,7 @@ struct ClientObserver: Sendable {
     /// Who sent the request if it was not authenticated.
     var rejected: ClientMonitor.Caller = .unauthenticated
 
-    /// Nil for a person at the console.
+    /// The caller to report; nil for a person at the console, who is not monitored.
     private var caller: ClientMonitor.Caller? {
         switch access {
         case .token(let token): token.isForApp ? .token(token.name) : nil
@@ -57,6 +57,7 @@ struct ClientObserver: Sendable {
         monitor.count(caller, at: request.peer.address ?? "", isWrite: isWrite, failure: failure)
     }
 
+    /// Classifies a failed or slow response. Returns nil if it is no sign of a struggling app.
     private func failure(of request: Request, _ response: Response) -> ClientMonitor.Failure? {
         if let code = response.errorCode, Self.expectedErrors.contains(ErrorCode(rawValue: code)) {
             return nil

@@ -15,7 +15,7 @@ enum JSONNode: Sendable, Equatable {
     case boolean(Bool)
     case array([JSONNode])
     case object([String: JSONNode])
-    /// Is encoded as its first value, and adds the components to the document.
+    /// A node that is encoded as usual, with the components that it adds to the document.
     indirect case referring(JSONNode, to: [Component])
 
     /// Every component that this value refers to, directly or not, with repetitions.

@@ -4,14 +4,15 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshTrust
 
-/// The cursor of a `FleetFeed`: a comma-separated `RANGE=CURSOR` for each shard's hash range.
+/// The cursor of a change feed that spans the shards of the centre, each of which owns a hash range
+/// of sites. Its text is a comma-separated `RANGE=CURSOR` for each range.
 ///
-/// A shard's cursor is valid only for the range that it was issued for. After a range is split, its
-/// cursor is dropped, and the new owners resume from the consumer's per-log progress.
+/// A cursor is valid only for its exact range. After a split it is dropped, and the new owners
+/// resume from the per-log progress that the consumer also sends.
 struct FleetCursor: Equatable {
     private var cursors: [SiteRange: String] = [:]
 
-    /// Keeps the parts of `text` that belong to `ranges`. A plain cursor belongs to all slots.
+    /// Keeps the parts of `text` that belong to `ranges`. A bare cursor covers all sites.
     init(_ text: String?, ranges: [SiteRange]) throws {
         for part in (text ?? "").split(separator: ",") {
             let halves = part.split(separator: "=", maxSplits: 1)
@@ -36,12 +37,12 @@ struct FleetCursor: Equatable {
         cursors[.all] ?? cursors.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: ",")
     }
 
-    /// One range's part of a request.
+    /// Narrows a request to the cursor and the scopes of one range.
     func request(_ whole: FeedRequest, for range: SiteRange) -> FeedRequest {
         var part = whole
         if whole.progress?.cursor?.isEmpty == false { part.start = nil }
         part.progress = whole.progress.map { progress in
-            // A malformed name stays, so that it is refused.
+            // Keep a malformed scope name, so that validation reports it.
             let scopes = progress.scopes.filter { Scope($0.key).map(range.feeds) ?? true }
             return FeedProgress(cursor: cursors[range], scopes: scopes)
         }

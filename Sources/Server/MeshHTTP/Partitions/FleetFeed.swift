@@ -14,7 +14,6 @@ struct FleetFeed: Sendable {
     /// The interval for retrying an unavailable shard and for checking the shard map for changes.
     private static let retryDelay = Duration.seconds(1)
 
-    /// What one range's feed has produced.
     private enum Event: Sendable {
         case page(FeedPage)
         case unavailable(MissingRange)
@@ -92,7 +91,7 @@ struct FleetFeed: Sendable {
                             for await _ in written[index].stream { return }
                             throw CancellationError()
                         }
-                        // The consumer has to reconnect, because this share's request is outdated.
+                        // The shard's feed has ended. A follower must reconnect with its progress.
                         if follows { sink.finish() } else { sink.yield((index, nil)) }
                     } catch { sink.finish(throwing: error) }
                 }

@@ -18,7 +18,7 @@ struct PartitionRouter: Sendable {
     private var partitions: PartitionService { resources.partitions }
     private var forwarder: ShardForwarder { ShardForwarder(resources: resources) }
 
-    /// A warning if the request selects another shard, and that can have no effect.
+    /// Returns a warning if `Mesh-Partition` names a shard that this route cannot forward to.
     func warning(about request: Request, to route: Route) -> String? {
         guard let name = request.headers[Self.selector] else { return nil }
         let ticket = resources.ticket
@@ -44,7 +44,7 @@ struct PartitionRouter: Sendable {
                 return try await routed.response()
             }
         }
-        // A consumer's cursor has parts even after all shards were merged into this one.
+        // Use `FleetFeed` even with one shard left, as a cursor may still have per-range parts.
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
@@ -156,7 +156,7 @@ struct PartitionRouter: Sendable {
         return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
     }
 
-    /// Diagnoses an address or a namespace. One with a scope for each site spans the shards.
+    /// Diagnoses an address or a namespace. A per-site namespace is diagnosed on all shards.
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
         guard Name.isValidNamespace(subject), try partitions.directory.isKnownPerSite(subject)
         else {
@@ -165,7 +165,7 @@ struct PartitionRouter: Sendable {
         return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }
     }
 
-    /// The shard that planned a revocation has the lists of commits that it names.
+    /// Sends a revocation to the revoked server's shard, which has the commit lists that it cites.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
             // A revocation must take effect even if that shard cannot be found or reached. This
@@ -194,7 +194,7 @@ struct PartitionRouter: Sendable {
         return try resources.queries.namespaces(ofPosted: call)
     }
 
-    /// This shard's response, marked as such unless all its namespaces are shared.
+    /// Responds from this shard, and marks that as partial unless every shard has the same data.
     private func partial(_ call: Call, _ route: Route) async throws -> Response {
         let namespaces: [String] = try self.namespaces(of: call, route)
         let isPartial: Bool =

@@ -7,8 +7,8 @@ internal import MeshHTTPServer
 /// Except with `local`, `replicated` and `feed`, a request that names a site in its parameter
 /// `site` or in its body goes to the shard that owns that site.
 enum Placement: Sendable {
-    /// The default. Without a site, this server, and the router marks the response as partial
-    /// unless every namespace that the request names is held by all shards.
+    /// The default: this server responds if the request names no site. The response is marked as
+    /// partial unless every shard stores all of the requested namespaces.
     case partial
     /// Like `partial`, but only the handler can tell which namespaces it reads. It must refuse or
     /// mark a result that `Call.omission` affects.
@@ -19,7 +19,7 @@ enum Placement: Sendable {
     case selected
     /// This server, because every shard holds the same. Other shards may not forward it.
     case replicated
-    /// Without a site, this server, for its default site. With the site `*`, like `partial`.
+    /// This server responds for its own site if the request names none. `*` acts like `partial`.
     case site
     /// The owner of the site in the scope that the path names.
     case scope
@@ -29,7 +29,7 @@ enum Placement: Sendable {
     /// The owner of the server that the path names, even of a central one. An inquiry is a remote
     /// diagnostic request, which travels as a record of that server's site.
     case inquiry
-    /// Like `inquiry` for `SITE/NAME`. Any other name means a neighbour of this server.
+    /// Like `inquiry` for `SITE/NAME`. A bare name is a server of this site, and is handled here.
     case inquiryOrNeighbour
     /// Like `server`, but the path may also name a namespace or an address.
     case diagnosis

@@ -24,7 +24,7 @@ struct ScatterGather: Sendable {
             }
         }
 
-        /// For a response that would be harmful if it were incomplete.
+        /// Throws if a shard did not respond. Use it where an incomplete result would do harm.
         func requireComplete() throws {
             if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
         }
@@ -35,6 +35,7 @@ struct ScatterGather: Sendable {
         let missing: Mutex<[MissingRange]> = Mutex([])
     }
 
+    /// The states of a site, worst first. `dark` means offline, and `partly` partly offline.
     private static let siteStates = ["dark", "partly", "troubled", "behind", "unknown", "well"]
 
     let call: Call
@@ -194,7 +195,7 @@ struct ScatterGather: Sendable {
         return try .json(AllCertificatesView(certificates: Set(all).sorted()))
     }
 
-    /// A server waits for approval at its seed, whichever shard that is.
+    /// Lists the new servers that await approval, at whichever shard each first connected.
     func enrolments() async throws -> Response {
         let parts = try await parts(EnrolmentsView.self)
         var seen: Set<String> = []

@@ -154,9 +154,7 @@ struct ShardForwarder: Sendable {
 }
 
 extension Response {
-    /// The JSON of a successful response.
-    ///
-    /// - Throws: the problem of any other.
+    /// Decodes the JSON of a successful response, or throws the `Problem` of a failed one.
     func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
         guard case .bytes(let buffer) = body else { throw RelayFailure("it sent a stream") }
         let data = Data(buffer.readableBytesView)

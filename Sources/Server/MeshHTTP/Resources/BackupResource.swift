@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// A backup of this server.
+/// `/v1/backup`: streams a backup of this server, and records that the caller has stored it.
 struct BackupResource: Sendable {
     let backups: BackupService
 

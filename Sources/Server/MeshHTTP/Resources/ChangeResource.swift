@@ -48,8 +48,8 @@ struct ChangeResource: Sendable {
 }
 
 extension Response {
-    /// Streams a change feed, and holds the client's claim until `send` ends. A write detects a
-    /// client that has gone, at the next heartbeat at the latest.
+    /// Streams a change feed, which counts against the client's quota until `send` ends. A client
+    /// that has disconnected is detected by the next write, which may be a heartbeat.
     static func feed(
         _ type: String, follows: Bool, claim: QuotaClaim, warning: String?,
         send: @escaping @Sendable (ResponseWriter) async throws -> Void
@@ -139,7 +139,6 @@ private struct FeedSender {
     }
 }
 
-/// The encoding of the feed's events.
 private struct FeedFormat: Sendable {
     let isNDJSON: Bool
     let isLegacy: Bool

@@ -40,7 +40,6 @@ enum ConsoleResource {
             && (request.path == "/" || request.path == root || request.path.hasPrefix(root + "/"))
     }
 
-    /// The security headers if the request is for the console's page.
     static func securityFields(for request: Request) -> Fields? {
         request.path == root ? pageFields : nil
     }

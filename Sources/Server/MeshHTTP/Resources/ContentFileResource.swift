@@ -9,10 +9,9 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Serves `/content/CHANNEL/PATH` from disk.
+/// Serves `/content/CHANNEL/PATH`. A channel is a named series of releases of published files.
 ///
-/// Bytes are copied and then checked. `sendfile` would pass on whatever is written to a file during
-/// a transfer.
+/// Bytes are read into memory and verified. `sendfile` could send bytes modified later.
 struct ContentFileResource {
     let content: ContentService
 
@@ -83,7 +82,7 @@ struct ContentFileResource {
         _ name: String, isFolder: Bool, hash: String?, in channel: ServedChannel
     ) throws -> (ServedRelease, ServedRelease.File) {
         let path = isFolder ? name + "index.html" : name
-        // A value that no stored release knows may be an application's own cache buster.
+        // An unknown hash is ignored, because it may be an application's own cache buster.
         if let hash {
             for release in [channel.active] + channel.previous {
                 guard let file = release.file(path) ?? fallback(for: name, in: release),

@@ -7,7 +7,7 @@ internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Streams files in and out.
+/// `/v1/files`: streams values that are too large for one record, and are stored in chunks.
 struct FileResource: Sendable {
     let files: FileService
     let writes: WriteResource

@@ -8,7 +8,7 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The operator's view of this server, its peers and their sites.
+/// The operator's routes: status and diagnosis of servers and sites, forcing a sync, and leaving.
 struct FleetResource: Sendable {
     let control: NodeControl
     let service: FleetService

@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// `/v1/pairings` and `/v1/pair`, which sign a phone in to the console.
+/// Signs a phone in to the console. `/v1/pairings` makes a QR link with a single-use code, which
+/// the phone exchanges for a read-only token at `/v1/pair`.
 struct PairingResource: Sendable {
     private struct Redemption: Decodable {
         let code: String
@@ -31,9 +32,9 @@ struct PairingResource: Sendable {
             request, by: call.access, isPersistent: configuration.contentListen != nil
         ) { code in
             try addresses.origins(wanted: request.url, page: page).map { origin in
-                // Browsers send no fragment, so the code reaches no log, proxy or Referer.
-                // `/ui/` redirects under a different opener policy than the console's. No page can
-                // match both, so none keeps a reference to the tab.
+                // Browsers send no fragment, so the code reaches no log, proxy or Referer. `/ui/`
+                // redirects to `/ui`, which has a different opener policy. A page that opens the
+                // link cannot match both, so it loses its reference to the tab.
                 let url: String = "\(origin)/ui/#pair=\(code)"
                 guard let rows = QRCode.rows(of: url) else {
                     throw Problem(.badHost, "the address is too long for a QR code")
@@ -61,7 +62,7 @@ struct PairingResource: Sendable {
         return Response(status: .noContent)
     }
 
-    /// A published page must not turn a cookie that it cannot read into a secret that it can.
+    /// Refuses cookie authentication, with which a published page could obtain a token for itself.
     private static func refuseCookie(_ call: Call) throws {
         guard call.access.isAdmin || call.request.headers.has(.authorization) else {
             throw Problem.forbidden("this route needs a token in the Authorization header")

@@ -44,7 +44,7 @@ struct QueryResource: Sendable {
         try queries.parse(call.request.body, in: call.name).namespaces
     }
 
-    /// A query across sites also says which of them are stale.
+    /// Runs a query. A result across all sites also names those whose data may be outdated.
     private func answer(_ query: Query, _ call: Call) throws -> HandlerResult {
         let isScan: Bool = query.scan != nil && !call.accepts("text/event-stream")
         if query.sites != .all, !isScan { return .now(try respond(to: query, call)) }
@@ -151,6 +151,7 @@ struct QueryResource: Sendable {
             case .change(let row, let index): append("change", row, at: index)
             }
         }
+        // The event `told` ends a group of edits, and carries the tag of the new result.
         buffer.writeString("event: told\nid: \(new.tag)\ndata: {}\n\n")
         return buffer
     }

@@ -6,7 +6,8 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// `/v1/rights`: a server's rights are the share of a bounded counter that it may subtract.
+/// `/v1/rights`. A server's rights are the share of a bounded counter that it may subtract. When a
+/// server is down, an operator can release its stranded rights to another server of the site.
 struct RightsResource: Sendable {
     let service: RightsService
     let remote: RemoteRights

@@ -8,7 +8,7 @@ internal import MeshQuery
 internal import NIOCore
 internal import NIOHTTP1
 
-/// `/v1/sql` and `/v1/statements`.
+/// Read-only SQL over indexed fields, ad hoc (`/v1/sql`) or saved (`/v1/statements`).
 struct SQLResource: Sendable {
     let statements: SQLStatements
     let directory: PartitionDirectory
@@ -24,7 +24,7 @@ struct SQLResource: Sendable {
         {
             throw Problem(.badSelector, refusal.description)
         }
-        // An export may take long.
+        // A CSV export may take long, so it gets the longest timeout by default.
         let seconds =
             request.seconds ?? (call.accepts("text/csv") ? Int(SQLRequest.secondsMax) : nil)
         let job = try statements.job(
@@ -114,7 +114,7 @@ struct SQLResource: Sendable {
         return bytes
     }
 
-    /// A JSON array in ASCII, of as many warnings as proxies let through.
+    /// Encodes warnings as a JSON array in ASCII, up to the 3 KiB that proxies allow a header.
     private static func header(of warnings: [FieldWarning]) -> String {
         var (items, size) = ([String](), 0)
         for warning in warnings {
@@ -174,7 +174,6 @@ extension SQLResource {
 
 /// The body of `POST /v1/sql`.
 struct SQLRequest {
-    /// The longest timeout that a request may ask for.
     static let secondsMax: Int64 = 30
 
     var sql = ""

@@ -49,7 +49,7 @@ struct TLSResource: Sendable {
         return site
     }
 
-    /// The merged page ends where the shortest shard's page ends.
+    /// Merges the shards' pages up to the earliest `next`, so that the next page skips no site.
     private static func merge(_ gather: ScatterGather) async throws -> Response {
         let parts = try await gather.parts(TLSCertificatesView.self)
         let next: String? = parts.byPartition.values.compactMap(\.next).min()

@@ -28,6 +28,7 @@ final class WriteResource: Sendable {
         let type = call.request.headers[.contentType] ?? "application/octet-stream"
         let put: MeshWrite.Operation = .put(call.request.body, contentType: type)
         guard type == FileHead.contentType else { return try write(put, call) }
+        // The value is a file's head, as when a conflict is resolved. Its chunks get copied.
         return .later { [self] in
             let respond = try responder(to: call)
             return respond(
@@ -38,7 +39,7 @@ final class WriteResource: Sendable {
 
     func delete(_ call: Call) throws -> HandlerResult { try write(.delete, call) }
 
-    /// RFC 5789 and RFC 7396.
+    /// Applies a JSON merge patch (RFC 5789 and RFC 7396).
     func patch(_ call: Call) throws -> HandlerResult {
         let (type, wanted) = (
             call.request.headers[.contentType] ?? "", "application/merge-patch+json"
@@ -141,7 +142,7 @@ final class WriteResource: Sendable {
         }
     }
 
-    /// Goes from the event loop to the store's writer and back, with no task in between.
+    /// Hands a write to the store's writer with a callback, which avoids the cost of a task.
     private func submit(
         _ write: PreparedWrite, respond: @escaping @Sendable (MeshWriteResult) -> Response
     ) -> HandlerResult {
@@ -157,7 +158,7 @@ final class WriteResource: Sendable {
         }
     }
 
-    /// RFC 9110, §13.1.
+    /// Parses `If-Match` and `If-None-Match` (RFC 9110, §13.1).
     private static func conditions(of request: Request) throws -> [MeshWrite.Condition] {
         var conditions: [MeshWrite.Condition] = []
         if let field = request.headers[.ifMatch] {

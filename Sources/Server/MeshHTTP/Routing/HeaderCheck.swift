@@ -32,9 +32,8 @@ enum HeaderCheck {
     ).sorted()
     private static let spellings = Fields(HTTPHeaders(names.map { ($0, $0) }))
 
-    /// The warnings about what a route never honours.
-    ///
-    /// - Throws: a problem if the route would make a change regardless of a condition.
+    /// Warns of each header, or a body, that the route never supports. Throws instead if the route
+    /// would ignore a precondition and change data.
     static func warnings(about request: Request, to route: Route) throws -> [String] {
         var ignored: [String] = []
         for (name, value) in request.headers.entries {
@@ -55,8 +54,8 @@ enum HeaderCheck {
         return ignored.prefix(warningsMax).map(warning(ignoring:))
     }
 
-    /// The warnings about what a route honours only for some requests, as the response shows. For
-    /// example, one URL serves queries, which have entity tags, and lists, which have none.
+    /// Warns of headers that the response shows to have had no effect. For example, `If-Match`
+    /// works for a query, but not for a plain list at the same URL.
     static func warnings(about request: Request, given response: Response) -> [String] {
         guard response.status == .ok else { return [] }
         let (sent, received): (Fields, Fields) = (request.headers, response.headers)

@@ -31,9 +31,8 @@ struct RequestBody: Sendable {
 extension BodyLimit {
     /// The default, for signed documents and operators' requests. Clients rely on this size.
     static let document = Self(bytes: 573_448)
-    /// A root document with its retained-signature list.
+    /// The document that lists the mesh's trusted keys, with the signatures kept from retired keys.
     static let root = Self(bytes: RootDocument.bundleBytesMax)
-    /// The value of a record.
     static let record = Self(bytes: Record.bodyBytesMax)
     /// JSON escapes and Base64 make a batch longer than its records.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)

@@ -76,7 +76,6 @@ final class Route: Sendable {
     let placement: Placement
     let parameters: [Parameter]
     let queryNames: [String]
-    /// The headers that the route honours.
     let headerNames: [FieldName]
     let body: RequestBody
     /// Every route can also respond with a problem.
@@ -108,7 +107,6 @@ final class Route: Sendable {
         self.handler = handler
     }
 
-    /// The method and the path, for messages.
     var title: String { "\(method.rawValue) \(path)" }
 
     /// Whether it runs outside the reader threads, so that it responds while they are stuck.

@@ -6,10 +6,11 @@ internal import Mesh
 internal import MeshTLS
 internal import MeshX509
 
-/// The configured certificate, and the renewal that the server presents in its place.
+/// The configured TLS certificate, and its renewal: a copy with a later expiry, which arrives as a
+/// replicated record and is presented in its place.
 ///
-/// The configured files may be read-only, so the renewal is saved in the data directory. There it
-/// also outlasts its record, and is available while the store is not.
+/// The renewal is saved in the data directory, because the configured files may be read-only. That
+/// copy outlasts the record, and can be read before the store is open.
 struct RenewableTLS: Sendable {
     let tls: ServerTLS
     private let file: String?
@@ -51,7 +52,6 @@ struct RenewableTLS: Sendable {
             metadata: ["expires": "\(expiry.formatted(.iso8601))"])
     }
 
-    /// Writes a new renewal to the disk.
     mutating func save() throws {
         guard let unsaved, let file else { return }
         try Data(unsaved.encoded).write(to: URL(filePath: file), options: .atomic)

@@ -32,7 +32,7 @@ struct PagePlan {
 
     init(_ query: Query, order: SortOrder, sql: ConditionSQL) {
         (self.sql, self.order) = (sql, order)
-        // With the deepest part first, each level takes one entry of SQLite's parser stack.
+        // Put the deepest part first, so that nesting does not overflow SQLite's parser stack.
         var parts: [Condition] = query.condition.conjuncts.sorted { $0.depth > $1.depth }
         if case .one(let site) = query.sites, sql.tables.isPerSite {
             parts.append(.field(.site, .equals(.text(site))))
@@ -79,7 +79,7 @@ struct PagePlan {
         Scan(index: composite.name, prefix: equalities, isComposite: true)
     }
 
-    /// The best scan without a composite index. Most servers hold the rows of one site only.
+    /// The best scan of a base index. It may ignore the site, as most servers store only one.
     var baseScan: Scan? {
         baseScan(after: equalities) ?? baseScan(after: equalities.filter { $0 != "site" })
             ?? sql.tables.baseIndex(on: order.terms[0].column).map { Scan(index: $0) }
@@ -121,7 +121,7 @@ struct PagePlan {
     func matches(in segment: inout SortOrder.Segment, of scan: Scan) -> String {
         var sql: ConditionSQL = self.sql
         sql.probesLists = true
-        // Of two bounds on one side, SQLite seeks to the first.
+        // The cursor's bound comes first, because SQLite seeks to the first of two similar bounds.
         var (tests, seeks): ([String], [String]) = ([], ["(\(segment.condition))"])
         for (condition, role) in filters {
             let isSeek: Bool =

@@ -99,7 +99,7 @@ struct PageSearch {
         var rows: [IndexRow] = []
         for var segment in segments where rows.count <= query.limit {
             let source: String = matches(&segment)
-            // With a constant term here, SQLite would read all rows of each value of an `IN`.
+            // Omit constant terms, or SQLite would read all rows for each value of an `IN`.
             let varying = Array(order.terms.dropFirst(segment.constantCount)).withoutRepeats
             let terms =
                 (sql.isRanked ? ["x.rank"] : []) + varying.map { "\(termPrefix)d.\($0.sql)" }

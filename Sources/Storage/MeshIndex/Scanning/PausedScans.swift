@@ -8,7 +8,7 @@ internal import Synchronization
 /// The token of a scan was used, has expired or is from another server.
 package struct ScanExpired: Error {}
 
-/// Keeps unfinished scans between requests. Clients abandon many, so the oldest is evicted.
+/// Keeps unfinished full scans between requests. Clients abandon many, so the oldest is evicted.
 final class PausedScans: Sendable {
     private static let countMax: Int = 16
     private static let lifetime: Duration = .seconds(60)
@@ -32,7 +32,7 @@ final class PausedScans: Sendable {
         return token
     }
 
-    /// The whole query must be the same, because that is what the caller was authorized for.
+    /// Removes a paused scan. The whole query must match, as the caller is authorized only for it.
     func take(resumedBy query: Query) throws -> RecordScan {
         try entries.withLock { all in
             guard let index = all.firstIndex(where: { $0.query.scan == query.scan }) else {

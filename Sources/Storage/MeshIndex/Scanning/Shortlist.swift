@@ -39,7 +39,7 @@ struct Shortlist: Sendable {
         tables = IndexTables(
             number: 0, IndexDefinition(fields: fields, locale: declared?.locale), audience: audience
         )
-        // An indexed field of that name keeps its meaning.
+        // `_written_ms` is the time of the write, unless the index declares a field of that name.
         writtenField =
             declared?.kind(of: .written) == nil
             ? tables.extractor.fields.firstIndex { $0.path == .written } : nil
@@ -102,7 +102,8 @@ struct Shortlist: Sendable {
         try writer.finish()
     }
 
-    /// The statistics of the deleted rows remain, so that warnings cover them.
+    /// Counts the new matches, and deletes the rows outside the page. Their statistics remain, so
+    /// that warnings cover them.
     private func prune(_ db: Database, countingAfter lastID: Int64, meter: StepMeter) throws
         -> (matches: Int, lastKey: [UInt8]?)
     {

@@ -5,7 +5,7 @@ import MeshClient
 import MeshIdentity
 import MeshSetup
 
-/// The example's writes at the centre. A step that an earlier start completed is skipped.
+/// Loads the example shop's page, products, stock and tokens, unless an earlier start has done so.
 struct HeadOffice {
     private struct Listing: Encodable {
         let name: String

@@ -7,7 +7,7 @@ import NIOCore
 import NIOHTTP1
 import Synchronization
 
-/// The HTTP API behind the example's switches. Only the supervisor serves it.
+/// The HTTP API with which the example shop's page stops servers, cuts WAN links and starts offers.
 final class ShopControls: RequestHandler {
     private struct Site: Encodable {
         let name: String

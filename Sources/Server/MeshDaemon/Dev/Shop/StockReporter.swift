@@ -3,7 +3,7 @@
 import FoundationEssentials
 import MeshClient
 
-/// The job in each shop that shares its stock, which other shops cannot read, as one record.
+/// Copies an example shop's private stock counters into one record that other shops can read.
 ///
 /// It also writes when nothing has changed, so the record's age shows how current the figures are.
 struct StockReporter {

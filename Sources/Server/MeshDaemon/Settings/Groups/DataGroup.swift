@@ -3,7 +3,7 @@
 import Mesh
 import MeshHTTP
 
-/// The data directory, and the ticket that first fills it.
+/// The settings for the data directory, and for the ticket file with which a server joins a mesh.
 enum DataGroup: SettingGroup {
     private static let socketName: String = "/admin.sock"
     /// The admin socket's path must fit `sockaddr_un`.
