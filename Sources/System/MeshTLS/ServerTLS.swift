@@ -45,8 +45,8 @@ package final class ServerTLS: Sendable {
         private struct State {
             var context: NIOSSLContext
             /// The result of `fileVersions` at the last attempt to load.
-            var seen: [Int]
-            var end: Int
+            var versions: [Int]
+            var expiry: Int
             let configuration: TLSConfiguration
             var certificates: (installed: [UInt8], renewed: [UInt8]?)
         }
@@ -54,7 +54,7 @@ package final class ServerTLS: Sendable {
         private let certificate: String
         private let key: String
         private let state: Mutex<State>
-        private let complain: @Sendable (String) -> Void
+        private let onReloadError: @Sendable (String) -> Void
     #endif
 
     /// - Parameters:
@@ -65,7 +65,7 @@ package final class ServerTLS: Sendable {
         certificate: String, key: String, onReloadError: @escaping @Sendable (String) -> Void
     ) throws(TLSError) {
         #if TLS
-            (self.certificate, self.key, self.complain) = (certificate, key, onReloadError)
+            (self.certificate, self.key, self.onReloadError) = (certificate, key, onReloadError)
             state = Mutex(try Self.read(certificate, key))
         #else
             throw .notBuilt
@@ -75,9 +75,9 @@ package final class ServerTLS: Sendable {
     package func reloadIfChanged() {
         #if TLS
             state.withLock { state in
-                let current = Self.stamp(certificate, key)
-                guard current != state.seen else { return }
-                state.seen = current
+                let current = Self.fileVersions(certificate, key)
+                guard current != state.versions else { return }
+                state.versions = current
                 do throws(TLSError) {
                     var new: State = try Self.read(certificate, key)
                     // Rewriting the same certificate must not undo its renewal.
@@ -88,7 +88,7 @@ package final class ServerTLS: Sendable {
                     }
                     state = new
                 } catch {
-                    complain("\(error); keeping the previous certificate")
+                    onReloadError("\(error); keeping the previous certificate")
                 }
             }
         #endif
@@ -129,7 +129,7 @@ package final class ServerTLS: Sendable {
     /// When the certificate expires, in seconds since 1970.
     package var expiry: Int {
         #if TLS
-            state.withLock(\.end)
+            state.withLock(\.expiry)
         #else
             0
         #endif
@@ -140,7 +140,7 @@ package final class ServerTLS: Sendable {
     extension ServerTLS {
         private static func read(_ certificate: String, _ key: String) throws(TLSError) -> State {
             // Take the versions first, so that the next connection notices a concurrent change.
-            let versions = stamp(certificate, key)
+            let versions = fileVersions(certificate, key)
             let chain: [NIOSSLCertificate]
             do { chain = try NIOSSLCertificate.fromPEMFile(certificate) } catch {
                 throw TLSError("cannot read a PEM certificate from \(certificate)")
@@ -161,8 +161,8 @@ package final class ServerTLS: Sendable {
             configuration.shutdownTimeout = .milliseconds(200)
             do {
                 return State(
-                    context: try NIOSSLContext(configuration: configuration), seen: versions,
-                    end: Int(first.notValidAfter), configuration: configuration,
+                    context: try NIOSSLContext(configuration: configuration), versions: versions,
+                    expiry: Int(first.notValidAfter), configuration: configuration,
                     certificates: (try first.toDERBytes(), nil))
             } catch {
                 throw TLSError("the key in \(key) does not match the certificate in \(certificate)")
@@ -175,14 +175,14 @@ package final class ServerTLS: Sendable {
                 var configuration: TLSConfiguration = state.configuration
                 configuration.certificateChain[0] = .certificate(leaf)
                 state.context = try NIOSSLContext(configuration: configuration)
-                (state.end, state.certificates.renewed) = (Int(leaf.notValidAfter), der)
+                (state.expiry, state.certificates.renewed) = (Int(leaf.notValidAfter), der)
             } catch {
                 throw TLSError("cannot use the renewed certificate: \(error)")
             }
         }
 
         /// The modification time, size and inode of each file, for detecting changes.
-        private static func stamp(_ paths: String...) -> [Int] {
+        private static func fileVersions(_ paths: String...) -> [Int] {
             paths.flatMap { path in
                 var found = stat()
                 guard stat(path, &found) == 0 else { return [0] }
