@@ -25,7 +25,6 @@ package struct ConnectorKeys: Sendable {
     package var controls: String { "\(Self.controlPrefix)\(path)/" }
     /// Holds a `ConnectorGap`.
     package var gap: String { controls + "gap" }
-    /// Prefix of the progress journal.
     package var progress: String { "progress/\(path)/" }
     /// Followed by an id, holds a `DeadLetter`.
     package var deadLetters: String { "dead/\(path)/" }
@@ -49,7 +48,7 @@ package struct ConnectorStatus: Codable, Equatable, Sendable {
 
     package enum Direction: String, Codable, Sendable { case sink, source }
 
-    /// Released readers refuse any other value, so a paused connector reports `retrying`.
+    /// Older versions cannot decode further cases, so a paused connector reports `retrying`.
     package enum State: String, Codable, CaseIterable, Sendable {
         case running, retrying, standby, stopped
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Says which erasures concern a sink's target. The receipts are separate records, because a sink
-/// can follow thousands of scopes.
+/// The data that a sink connector exports, and must therefore erase from its external target. It
+/// confirms erasures in one receipt record per scope, because there can be thousands of scopes.
 package struct ConnectorErasures: Codable, Equatable, Sendable {
     package var namespaces: [String]
     /// An empty list selects all sites.
@@ -18,13 +18,12 @@ package struct ConnectorErasures: Codable, Equatable, Sendable {
         namespaces.contains(namespace) && (sites.isEmpty || site.map(sites.contains) ?? true)
     }
 
-    /// This prefix and a scope make the key of a receipt, which is the entry `erasures` of that
-    /// scope's feed progress.
+    /// A receipt's key is this prefix and the scope. Its value is the feed progress of erasures.
     package static func receiptPrefix(bridge: String, connector: String) -> String {
         "erased/\(bridge)/\(connector)/"
     }
 
-    /// This prefix and `ERASURE/BRIDGE` make a key that excepts an erasure from the receipts. The
-    /// bridge comes last, because a standby inherits the progress under another name.
+    /// A key of this prefix and `ERASURE/BRIDGE` marks an erasure that the target has refused. The
+    /// bridge comes last, because a standby bridge takes over under another name.
     package static func refusalPrefix(connector: String) -> String { "unerased/\(connector)/" }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The losses of events or messages that a connector has noticed since the last acknowledgement.
+/// The events or messages that a bridge connector has lost since an operator last acknowledged any.
 package struct ConnectorGap: Codable, Equatable, Sendable {
     private static let messagesMax = 5
 

@@ -7,7 +7,6 @@ package struct ConnectorRequest: Codable, Equatable, Sendable {
     }
 
     package struct Answer: Codable, Equatable, Sendable {
-        /// The id of the request.
         package var id: String
         /// Nil if the request was carried out.
         package var refusal: String?
@@ -29,7 +28,7 @@ package struct ConnectorRequest: Codable, Equatable, Sendable {
         self.target = target
     }
 
-    /// The answer in the statuses of one bridge, or nil while it is outstanding. A standby's answer
+    /// Finds the response in a bridge's statuses; nil while it is outstanding. A standby's response
     /// counts only for a reload, which every live process must carry out.
     package func outcome(in reports: [ConnectorStatus], nowMs: UInt64) -> Answer? {
         let answered = reports.filter { $0.answer(to: self) != nil }

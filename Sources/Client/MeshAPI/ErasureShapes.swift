@@ -6,7 +6,7 @@ public struct ErasureSelection: Codable, Sendable {
     public var namespace: String
     /// Limits a per-site namespace to this site, whether or not it has a match.
     public var site: String?
-    /// Creates a selection.
+    /// The exact keys.
     public var keys: [String]?
     /// The prefix of the keys.
     public var prefix: String?
@@ -42,7 +42,7 @@ public struct ErasurePreview: Codable, Sendable {
         public var keys = 0
         /// The first few of them.
         public var examples: [String] = []
-        /// Covers the versions whose timestamps are too late for the erasure's time.
+        /// Log cutoffs that extend the erasure to versions with timestamps after its time.
         public var places: [Place] = []
         /// How many servers hold the scope.
         public var holders = 0

@@ -25,6 +25,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badAmount = "bad_amount"
     case badAck = "bad_ack"
     case badWait = "bad_wait"
+    /// The log position of a write is invalid.
     case badPlace = "bad_place"
     case badAfter = "bad_after"
     case badLimit = "bad_limit"
@@ -49,6 +50,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badSchema = "bad_schema"
     case schemaViolated = "schema_violated"
     case badManifest = "bad_manifest"
+    /// The list of chunk indexes is invalid.
     case badPlaces = "bad_places"
     case badRelease = "bad_release"
     case badPublication = "bad_publication"
@@ -66,6 +68,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case exists
     case wrongMerge = "wrong_merge"
     case counterFull = "counter_full"
+    /// A decrement would take a bounded counter below zero.
     case floor
     case ambiguous
     case notHandedOver = "not_handed_over"
@@ -102,6 +105,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case locked
     case unanswered
     case partitionUnavailable = "partition_unavailable"
+    /// The server is repairing corrupt data, or is catching up.
     case damaged
     case storage
     case diskFull = "disk_full"

@@ -20,7 +20,6 @@ package struct FleetChangesView: Codable, Sendable {
         package static let unknown = Status(rawValue: "unknown")
     }
 
-    /// One member of the mesh.
     package struct Server: Codable, Sendable {
         package var site: String
         package var node: String
@@ -44,7 +43,6 @@ package struct FleetChangesView: Codable, Sendable {
         }
     }
 
-    /// The API version.
     package var v = meshAPIVersion
     /// Every signed change in hexadecimal, oldest first.
     package var changes: [String]
@@ -60,9 +58,7 @@ package struct FleetChangesView: Codable, Sendable {
 
 /// The response of `POST /v1/fleet-changes`.
 package struct FleetChangeStoredView: Codable, Sendable {
-    /// The API version.
     package var v = meshAPIVersion
-    /// Whether the server did not have the change yet.
     package var isNew: Bool
 
     package init(isNew: Bool) { self.isNew = isNew }

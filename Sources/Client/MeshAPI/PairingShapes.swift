@@ -8,7 +8,6 @@ package struct PairingRequest: Codable, Sendable {
     package var allow: [String]?
     /// The lifetime of the session.
     package var days: Int?
-    /// The lifetime of the link.
     package var linkSeconds: Int?
     /// The URL at which the phone reaches the server.
     package var url: String?

@@ -57,7 +57,6 @@ package struct TLSCertificatesView: Codable, Sendable {
     }
 }
 
-/// A renewal for the servers of one site.
 package struct TLSRenewalView: Codable, Sendable {
     /// The certificate in the servers' files, in DER.
     package let certificate: Data

@@ -37,8 +37,7 @@ public struct RevocationsView: Codable, Sendable {
     public var meshId: String
     /// One entry per document, so a server that was revoked twice appears twice.
     public var revocations: [RevocationView]
-    /// The root document that verifies them, with its allowlist, in hexadecimal. Only files have
-    /// it.
+    /// In an exported file: the root document and allowlist that verify them, in hexadecimal.
     public var root: String?
 
     /// Creates a list.
@@ -145,8 +144,7 @@ public struct CertificatesView: Codable, Sendable {
     public var id: String
     /// Its site.
     public var site: String
-    /// Its certificates, hexadecimal, the newest first. The format is in the article
-    /// `TrustDocuments`.
+    /// Its certificates in hexadecimal, newest first. See the article `TrustDocuments`.
     public var certificates: [String]
 
     /// Creates a response.

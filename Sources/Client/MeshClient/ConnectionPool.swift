@@ -34,8 +34,7 @@ final class ConnectionPool: Sendable {
         }
     }
 
-    /// Returns a connection to the pool after a complete response, or closes it if the pool is
-    /// full.
+    /// Takes a connection back after a complete response, or closes it if the pool is full.
     func release(_ channel: any Channel, to endpoint: Endpoint) {
         let number: UInt64? = state.withLock { state in
             guard state.idle.count < Self.idleMax else { return nil }

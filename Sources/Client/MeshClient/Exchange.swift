@@ -20,7 +20,6 @@ struct Exchange: Sendable {
     let throttle: ReadThrottle
     /// How long the server may be silent; nil for no limit.
     let timeout: TimeAmount?
-    /// Whether the connection came from the pool.
     let isReused: Bool
     /// Returns the connection to the pool if it can be reused.
     let release: (@Sendable (any Channel) -> Void)?

@@ -22,7 +22,6 @@ struct APIResponse: Sendable {
     }
 }
 
-/// A request to the API.
 struct APICall: Sendable {
     var method = "GET"
     var path: String

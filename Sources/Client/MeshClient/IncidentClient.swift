@@ -2,7 +2,7 @@
 
 package import MeshAPI
 
-/// Lists, shows and acknowledges incidents.
+/// Manages incidents: recorded events, such as a restored disk, that may have lost data.
 package struct IncidentClient: Sendable {
     private let node: NodeClient
 

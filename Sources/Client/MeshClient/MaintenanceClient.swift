@@ -19,7 +19,6 @@ package struct MaintenanceClient: Sendable {
         _ = try await node.connection.perform(APICall(method: "POST", path: "/v1/backup/completed"))
     }
 
-    /// One page of the servers' TLS certificates.
     package func tlsCertificates(after site: String?) async throws -> TLSCertificatesView {
         try await node.get(
             "/v1/tls-certificates" + (site.map { "?after=\(NodeClient.escape($0))" } ?? ""))

@@ -2,14 +2,13 @@
 
 package import MeshAPI
 
-/// Changes of groups and seeds.
+/// Operators' signed changes to the groups of sites and to the seed addresses that servers dial.
 extension NodeClient {
     /// All signed changes, and which servers have applied them.
     package func fleetChanges() async throws -> FleetChangesView {
         try await get("/v1/fleet-changes")
     }
 
-    /// Submits a signed change.
     package func submit(fleetChange document: [UInt8]) async throws -> FleetChangeStoredView {
         let call = APICall(
             method: "POST", path: "/v1/fleet-changes",

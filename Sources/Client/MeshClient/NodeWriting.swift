@@ -79,7 +79,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         var options = options
-        // Under a new key, a retry would count twice. Without one, it is refused.
+        // A retry gets no generated key, which would count twice. Without a key it is refused.
         if options.idempotencyKey == nil, !options.isRetry {
             options.idempotencyKey = defaultKey ?? UUID().uuidString
         }

@@ -18,7 +18,6 @@ public actor SiteClient {
     private static let timeout = Duration.seconds(3)
     /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
     private static let feedTimeout = Duration.seconds(40)
-    /// How often the list of servers is refreshed.
     private static let refreshInterval = Duration.seconds(30)
     private static let serversMax = 64
 
@@ -56,8 +55,7 @@ public actor SiteClient {
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
 
-    /// Runs `work` on one server, and on the next if that is unreachable or temporarily
-    /// unavailable.
+    /// Runs `work` on one server, and on the next if that is unreachable or unavailable.
     ///
     /// All writes in one call share an idempotency key. Write only once per call, and use `batch`
     /// for several records.
@@ -112,8 +110,7 @@ public actor SiteClient {
             var outdated: Problem?
             var mayBeOverruled: Bool = false
             for url in urls where ContinuousClock.now < deadline {
-                // Use at most half of the remaining time, so that a dead host cannot consume it
-                // all.
+                // One attempt gets at most half of the remaining time, in case its host is dead.
                 let timeout = min(self.timeout, (deadline - ContinuousClock.now) / 2)
                 guard let client = client(url, timeout, key: key, attempts: attempts) else {
                     continue
@@ -187,7 +184,7 @@ public actor SiteClient {
         }
     }
 
-    /// Probes and discovery follow a longer timeout, as for a slow link, but not a shorter one.
+    /// The timeout of probes and discovery: the caller's, but never less than the default.
     private var backgroundTimeout: Duration { max(timeout, Self.timeout) }
 
     /// The preferred server, with a client whose timeout suits a feed.

@@ -15,8 +15,7 @@ public struct SiteFeed: AsyncSequence, Sendable {
 
     /// Reads the feed.
     public struct Iterator: AsyncIteratorProtocol {
-        /// How long to retry refusals, because other servers may still be catching up to the
-        /// cursor.
+        /// How long to retry refusals, because other servers may not have reached the cursor yet.
         private static let refusalTimeout = Duration.seconds(10)
 
         private let site: SiteClient

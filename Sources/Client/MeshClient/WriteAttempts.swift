@@ -27,7 +27,7 @@ final class WriteAttempts: Sendable {
         var isUndecided: Bool = false
     }
 
-    /// The caller's key, which is the only safe default for a retry. A new key would write twice.
+    /// The idempotency key of the write that the caller repeats. A new key would write twice.
     let repeatedKey: String?
     private let state: Mutex<State>
 
@@ -38,7 +38,7 @@ final class WriteAttempts: Sendable {
     }
 
     var key: String { state.withLock { $0.key } }
-    /// The next attempt then needs the header `Mesh-Retry`.
+    /// Whether an attempt may have been applied, in which case the next must send `Mesh-Retry`.
     var mayHaveLanded: Bool { state.withLock { $0.unanswered > 0 } }
     var isUndecided: Bool { state.withLock { $0.isUndecided } }
 
@@ -66,8 +66,8 @@ extension Problem {
         code == ErrorCode.unknownParameter.rawValue || code == ErrorCode.badJSON.rawValue
     }
 
-    /// Whether the refusal of a marked retry also rules out earlier attempts. One for a token or
-    /// by a schema does not, because it depends on what one server has received.
+    /// Whether this refusal of a retry proves that earlier attempts had no effect either. A token
+    /// or schema error does not, because another server may have had other tokens or schemas.
     var coversEarlierAttempts: Bool {
         // An older release rejects what it does not know, and some limits apply to each server.
         if mayBeOutdated || code == ErrorCode.limit.rawValue { return false }

@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// The addresses at which apps reach the servers of this site.
+/// Reads and writes the records of the site's API URLs, and of who has its floating IP address.
 struct SiteAddresses {
     private static let serversMax: Int = 1000
 
@@ -56,7 +56,6 @@ struct SiteAddresses {
         try store.get(AppAddresses.key(ofShared: address), in: statusScope)?.value?.dot.author.node
     }
 
-    /// Records that this server holds a shared address.
     func claim(_ address: String) async throws {
         let write = Write(
             .put, try AppAddresses.key(ofShared: address), contentType: AppAddresses.contentType)

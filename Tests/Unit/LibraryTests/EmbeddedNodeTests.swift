@@ -8,7 +8,8 @@ import Testing
 
 private typealias Order = ManualExamples.Order
 
-/// Runs `body` with an embedded node that shares a site with a real `meshd`.
+/// Runs `body` with an embedded node that shares a site with a real `meshd`. The namespaces are
+/// `orders` (indexed), `sold` (counters) and `carts`. Orders and carts need an integer `cents`.
 private func withNode(_ body: (TestSite, TestSite.Server, MeshNode) async throws -> Void)
     async throws
 {
@@ -65,6 +66,8 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
     }
 }
 
+/// Tests the Swift API of a node that runs inside an application, often against the HTTP API. Each
+/// test with a node runs in a child process (see `TestSite`), beside a real central `meshd`.
 @Suite(.serialized) struct EmbeddedNodeTests {
     @Test func `a file is written in pieces of any size, and read by range`() async {
         await #expect(processExitsWith: .success) {
@@ -113,6 +116,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                 #expect(first.acknowledgement.isReached && first.counterValues == [nil, 1])
                 #expect(
                     first.acknowledgement.servers.map(\.description) == ["hq/app", "hq/centre"])
+                // The example has a fixed idempotency key, so repeating it changes nothing.
                 let retry = try await ManualExamples.write(to: node)
                 #expect(retry.versions == first.versions)
                 let sold = try await server.client().value("sold", "soup")
@@ -126,6 +130,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                 #expect(order == soup && large.records.map(\.value) == [soup])
                 #expect(page.records.map(\.version) == [first.versions[0]] && page.next == nil)
 
+                // Follow the feed until the HTTP client's write arrives.
                 let following = Task {
                     var (cursor, keys) = (page.cursor, [String]())
                     try await ManualExamples.follow(node, cursor: &cursor) { record in
@@ -175,7 +180,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                             try await node.put(body, for: key, in: namespace, contentType: type)
                         },
                     ]
-                    // Released programs may use keys with percent escapes.
+                    // For compatibility, `node.put` alone accepts keys with percent escapes.
                     #expect(single == [code, code, key == "a%20b" ? nil : code], "\(name)")
                     let batch = BatchRequest(
                         namespace: namespace,
@@ -279,6 +284,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                         try await http.query(query, as: Order.self).records.map(\.key) == keys,
                         "\(filter)")
                 }
+                // Totals and facets cover all matches, not just the page.
                 var counted = RecordQuery("orders", where: .less("cents", 3), limit: 1)
                 (counted.facets, counted.countsTotal) = (["item"], true)
                 let result = try await http.query(counted, as: Order.self)
@@ -298,6 +304,7 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                             == code)
                 }
 
+                // The change feed filters too, by key prefix.
                 var keys: [String] = []
                 for try await case .record(let record) in try await node.changes.feed(
                     prefix: "s", follows: false)
@@ -313,7 +320,8 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
         await #expect(processExitsWith: .success) {
             try await withNode { _, _, node in
                 try await node.records.write(.put(json: #"{"cents":1}"#, for: "a", in: "orders"))
-                // The read swallows its error, and the miss must be noticed all the same.
+                // A cache miss yields nil, even though the read swallows its error. After a
+                // blocking read has filled the cache, the same call succeeds.
                 let read = { (try? node.value(for: "a", in: "orders")) != nil }
                 #expect(try node.disk.withoutBlocking(read) == nil)
                 #expect(read())

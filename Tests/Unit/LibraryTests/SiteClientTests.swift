@@ -42,6 +42,8 @@ extension SiteClient {
     }
 }
 
+/// Tests the client's failover and retries, mostly against real `meshd` processes on loopback. Each
+/// test runs in a child process (see `TestSite`).
 @Suite(.serialized) struct SiteClientTests {
     @Test func `a refused retry leaves the outcome of the first attempt unknown`() async {
         await #expect(processExitsWith: .success) {
@@ -49,7 +51,8 @@ extension SiteClient {
                 let client = try await SiteClient([site.start("centre").url], token: nil)
                 let empty = try MeshJSON.decode(
                     BatchRequest.self, from: Data(#"{"writes":[]}"#.utf8))
-                // The response is `bad_json`, as from an older server that does not know a member.
+                // The empty batch gets `bad_json`. An older server gives the same error for a
+                // request that a newer one accepts, so the first attempt may still have succeeded.
                 await #expect(throws: OutcomeUnknown.self) {
                     _ = try await client.write(within: .seconds(1)) { server in
                         var options = NodeClient.WriteOptions()
@@ -65,6 +68,7 @@ extension SiteClient {
     @Test func `no write or change is lost while a server hangs and dies`() async {
         await #expect(processExitsWith: .success) {
             try await withPair { first, second, token in
+                // A writer and a feed consumer both start with only the first server's URL.
                 let client = try SiteClient([first.url], token: token)
                 let board = try SiteClient([first.url], token: token)
                 let consumer = Task {
@@ -92,6 +96,7 @@ extension SiteClient {
                         await site.knowsAlternative(to: first.url)
                     }
                 }
+                // Both must fail over: the first server hangs, and is then killed.
                 first.send(SIGSTOP)
                 try await sell(20..<30)
                 first.send(SIGKILL)

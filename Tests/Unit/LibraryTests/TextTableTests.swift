@@ -5,6 +5,8 @@ import Testing
 
 @testable import MeshCLI
 
+/// Tests how `meshctl` fits tables, and the health issues below them, to a terminal's width. The
+/// compact form may hide columns and shorten cells. The complete form must show all text.
 @Suite struct `A table on a terminal` {
     private func terminal(_ width: Int) -> Terminal {
         Terminal(columns: width, environment: ["NO_COLOR": "1"])
@@ -40,6 +42,7 @@ import Testing
 
     @Test(arguments: [20, 33, 80, 132], [0, 1, 2, 5, 12])
     func `fits any width, and loses nothing in its complete form`(width: Int, columns: Int) {
+        // The cells have arbitrary lengths of 0 to 60 units. The character 語 is two columns wide.
         let rows: [[String]] = ["x", "語", "x x"].map { unit in
             (0..<columns).map { String(repeating: unit, count: ($0 * 37 + width) % 61) }
         }
@@ -64,7 +67,7 @@ import Testing
             ])
     }
 
-    @Test func `is followed by commands that can be pasted`() {
+    @Test func `wraps a suggested command so that it can be pasted into a shell`() {
         let lines: [String] = ProblemList.wrap(
             advice: "if so, run: meshctl replace york/b --out t", to: 26)
         #expect(lines == ["if so, run:", "  meshctl replace york/b \\", "  --out t"])

@@ -12,7 +12,8 @@ internal import MeshTrust
 package struct BackupService: Sendable {
     /// How long a snapshot waits for a read that blocks it, and how often it tries.
     private static let (timeout, retryInterval) = (Duration.seconds(30), Duration.milliseconds(200))
-    /// The files of the data directory that identify the node, besides those in `secretFiles`.
+    /// The node's identity files, besides `secretFiles` and the signature allowlists (`honours-*`).
+    /// `sealed` names the storage key, and `keepers` lists the servers that escrow it.
     private static let identityFiles: Set = [
         "certificate", "root", "secrets", "seeds", "sealed", "keepers",
         RemoteStoreFiles.numberName,

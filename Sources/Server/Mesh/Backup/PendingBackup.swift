@@ -59,7 +59,7 @@ final class PacedArchive {
     private let write: ([UInt8]) async throws -> Void
     private var chunkStart = ContinuousClock.now
     private var transactions: Int
-    /// Until then the store counts as busy. A chunk takes less time than one durable write.
+    /// The store counts as busy until then, because several chunks can fit between two writes.
     private var busyUntil = ContinuousClock.now
     private(set) var sentCount = 0
 

@@ -33,7 +33,8 @@ package struct ChangeFilter: Sendable {
             namespaces: request.namespaces, sites: request.sites, prefix: request.prefix,
             access: access)
         guard request.subscription.wantsErasures, case .token = access else { return }
-        // The hashes cannot be filtered by prefix, and they let their reader test guesses of keys.
+        // Erasure events need read access to the whole namespace. They carry hashes of keys, which
+        // cannot be filtered by prefix and would let the reader test guesses.
         if namespaces.isEmpty {
             throw MeshError(.badNamespace, "with a token, 'erasures' needs 'namespaces'")
         }
@@ -78,7 +79,6 @@ package struct ChangeFilter: Sendable {
 
     var interest: ChangeInterest { .records(namespaces: namespaces, sites: sites, prefix: prefix) }
 
-    /// The same selection for `PagedFeed`.
     var paged: FeedSubscription.Filter {
         FeedSubscription.Filter(
             scopes: { includes($0) }, keys: { includes($1, in: $0) },

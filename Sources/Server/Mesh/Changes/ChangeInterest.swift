@@ -26,7 +26,7 @@ struct InterestTable {
 
     /// A consumer with more pairs of a namespace and a site is woken for all sites.
     private static let pairsMax: Int = 256
-    /// These built-in namespaces change in normal operation, and govern no other records.
+    /// A write to any built-in namespace but these routine ones wakes every consumer.
     private static let routine: Set<String> = [
         ContentSpecification.namespace, ContentSpecification.statusNamespace,
         ContentSpecification.heartbeatNamespace, Inquiry.namespace, Inventory.namespace,

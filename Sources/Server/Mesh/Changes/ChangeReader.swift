@@ -6,12 +6,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Presents the change feed as records and checkpoints.
+/// Converts the store's change feed into records and checkpoints (cursors from which to resume).
 package struct ChangeReader: Sendable {
     package var connection: FeedConnection
     let bookmarks: FeedBookmarks
     let filter: ChangeFilter
-    /// The store's count of corrupt reads when the first page after catching up was read.
+    /// The store's count of corrupt reads when this run of pages began. It shows whether corruption
+    /// may have hidden records that the next checkpoint would cover.
     var corruptReads: Int?
     /// Whether a checkpoint follows when the feed has caught up. Every record sets this.
     package var owesCheckpoint: Bool = true

@@ -74,8 +74,8 @@ public struct ChangeService: Sendable {
         let (filter, warning) = try self.filter(of: request, access: access, share: share)
         let feed = try PagedFeed(store, request.subscription, filter: filter.paged)
         let wantsErasures: Bool = request.subscription.wantsErasures
-        // Progress also counts the keys outside a prefix, and an erasure completes without a write
-        // in its scope.
+        // Wake-ups ignore the prefix, because progress covers all keys. A consumer of erasures is
+        // woken by every write, because an erasure completes without a write in its own scope.
         let interest: ChangeInterest =
             wantsErasures
             ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites)

@@ -8,7 +8,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Presents the change feed as events and progress.
+/// Converts the store's change feed into the events and resumable progress of `POST /v1/changes`.
 package struct FeedPager: Sendable {
     package var connection: FeedConnection
     let purging: PurgeState
@@ -39,7 +39,7 @@ package struct FeedPager: Sendable {
         return event
     }
 
-    /// Returns `FeedPage.expired` for the pages since the last call.
+    /// Returns, by scope, how many log entries have expired unread since the last call.
     package mutating func takeExpired() -> [String: UInt64]? {
         let counts = connection.feed.takeExpired().map { ($0.description, $1) }
         return counts.isEmpty ? nil : Dictionary(uniqueKeysWithValues: counts)
@@ -101,7 +101,7 @@ extension FeedEvent {
             deleted = version?.record.kind != .put
             expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.endMilliseconds) }
             if state.hasExpired { removal = Removal.expired.rawValue }
-            // Without a version the kind is unknown, but a log entry is never sent as deleted.
+            // A key without a version has no known merge kind. Only a log can be ruled out.
             merge = (version?.merge ?? .register).name
             guard let version else { return }
             set(version.dot)

@@ -21,7 +21,7 @@ struct ConnectorRecord: Sendable {
         let namespaces: [String]
     }
 
-    /// The most records per scope. The next one is reported as unreadable and ends the list.
+    /// The most statuses per scope. If there are more, one extra is reported as unreadable.
     private static let countMax: Int = 256
     /// A namespace is skipped if this many of its first records are not connector statuses.
     private static let foreignMax: Int = 4

@@ -14,7 +14,7 @@ struct ConnectorScan: Sendable {
     private static let knownBudget = Duration.milliseconds(40)
     /// It searches the other namespaces for this long.
     private static let searchBudget = Duration.milliseconds(2)
-    /// Every health request takes a step, so scans of other sites are limited to 1/20 of the time.
+    /// Scans of other sites use at most 1/20 of the time, however many health requests arrive.
     private static let pauseFactor: Int = 20
 
     private var histories: [Scope: ConnectorHistory] = [:]

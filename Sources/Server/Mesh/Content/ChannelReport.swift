@@ -12,11 +12,10 @@ package struct ChannelReport: Sendable {
         package let published: UInt64
         /// Whether all its files are on this server.
         package let isStored: Bool
-        /// Whether this server's stage is open.
+        /// Whether the staged rollout has reached this server.
         package let isOpen: Bool
         /// Whether the rollout was stopped after a failed probe.
         package let isHalted: Bool
-        /// For each stage, whether it was opened.
         package let openedStages: [Bool]
         /// Whether a central server is waiting to open another stage.
         let hasPendingStage: Bool

@@ -6,8 +6,8 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshProcess
 
-/// The local time for schedules. It runs on from the engine's last reading instead of reading the
-/// system clock, so a clock that was just set has no effect before the engine has noticed.
+/// The local time at which scheduled content releases are activated. It is extrapolated from the
+/// engine's last reading, so a step of the system clock has no effect until the engine has seen it.
 struct ContentClock {
     /// An activation is undone only if it is this early, which exceeds the tolerated clock skew.
     private static let undoMarginSeconds: Int64 = 300
@@ -23,7 +23,8 @@ struct ContentClock {
         }
         let clock = ScheduleClock(own: own, evidence, signed: signed)
         let latest = clock.latest.map { time in
-            // When summer time ends, local times that have passed come again.
+            // If the UTC offset fell within the last three hours, as when summer time ends, later
+            // local times have already occurred once. Their activations must not be undone.
             let repeated = Self.parts(time - 3 * 3600).tm_gmtoff - Self.parts(time).tm_gmtoff
             return LocalMinute.text(at: time + Self.undoMarginSeconds + Int64(max(0, repeated)))
         }

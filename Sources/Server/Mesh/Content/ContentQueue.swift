@@ -91,7 +91,6 @@ final class ContentQueue: Sendable {
     /// The bytes that have arrived of each release that peers are expected to send now.
     var downloads: [Digest: UInt64] { snapshot.withLock { $0.downloads } }
 
-    /// For metrics, by their stable names.
     var counters: [String: UInt64] {
         let last = snapshot.withLock { $0 }
         var all = ["content_bytes_far": last.wanBytes, "content_bytes_near": last.lanBytes]
@@ -115,7 +114,6 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// Runs work on the queue and waits for its result.
     func run<T: Sendable>(
         _ body: @escaping @Sendable (inout ContentWorker) throws -> T
     ) async throws -> T {
@@ -252,7 +250,6 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// Queues the repair of a file that a request found corrupt.
     func reportCorrupt(file: Int, of manifest: Digest) {
         let isFirst = suspects.withLock { suspects in
             defer { suspects[manifest, default: []].insert(file) }

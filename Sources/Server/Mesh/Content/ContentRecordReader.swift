@@ -12,7 +12,7 @@ internal import MeshTrust
 /// Follows the change feed and decodes the records that affect content.
 struct ContentRecordReader {
     private static let pageSize = 500
-    /// These are the namespaces that `decode` reads. The others grow with the fleet.
+    /// Only the namespaces that `decode` needs are read, because the others grow with the fleet.
     private static let namespaces: Set<String> = [
         ContentSpecification.namespace, ContentSpecification.statusNamespace,
         ContentSpecification.heartbeatNamespace, NamespacePolicy.meshNamespace,
@@ -48,7 +48,6 @@ struct ContentRecordReader {
         return [.reset] + readAll(at: now)
     }
 
-    /// Reads every record that affects content.
     mutating func readAll(at now: Instant) -> [RolloutRecord] {
         let end = store.lastPosition
         var records: [RolloutRecord] = []
@@ -76,7 +75,7 @@ struct ContentRecordReader {
         return records
     }
 
-    /// Reads one range of the feed. The changes since the previous range are all by applications.
+    /// Reads one range of the feed. The gaps between ranges contain only application writes.
     mutating func read(_ range: ClosedRange<FeedPosition>, at now: Instant) -> [RolloutRecord] {
         if hasGap { return readAll(at: now) }
         var records: [RolloutRecord] = []
@@ -124,7 +123,7 @@ struct ContentRecordReader {
             statusTimes[node] = record.stamp.milliseconds
             return .status(node, statuses)
         case ContentSpecification.heartbeatNamespace:
-            // The logical part matters: after a clock ran ahead, many share their milliseconds.
+            // Full hybrid timestamps are compared: after a clock ran ahead, milliseconds repeat.
             if let heartbeat, heartbeat.stamp >= record.stamp { return nil }
             heartbeat = (record.stamp, now)
             return nil

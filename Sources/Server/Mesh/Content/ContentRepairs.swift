@@ -26,7 +26,7 @@ struct ContentRepairs {
         return damaged.filter { (running[$0]?.retryAt ?? now) <= now }
     }
 
-    /// Repairs what needs no download.
+    /// Starts a repair, and at once restores what can be restored without a download.
     ///
     /// - Returns: whether this is new damage, and not another attempt.
     mutating func begin(_ manifest: Digest, suspects: Set<Int>, at now: Instant) -> Bool {

@@ -10,7 +10,6 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Why a content request failed.
 package enum ContentError: Error, Hashable {
     case refused(String)
     /// A release with the same or a higher number exists.
@@ -19,7 +18,6 @@ package enum ContentError: Error, Hashable {
     case unknown(String)
     /// This many chunks have not been uploaded.
     case incomplete(Int)
-    /// The files do not fit on the disk.
     case noRoom(String)
 }
 
@@ -59,7 +57,8 @@ package struct ContentService: Sendable {
             let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
             var age: Duration?
             if let (stamp, readAt) = worker.records.heartbeat {
-                // The centre's clock may be ahead, but a heartbeat is no younger than its arrival.
+                // The centre's clock may be ahead, so the age is at least the time since the
+                // heartbeat arrived. The age by its timestamp is capped at ten years.
                 let byClock: UInt64 = min(wall - min(wall, stamp.milliseconds), 315_360_000_000)
                 age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
             }

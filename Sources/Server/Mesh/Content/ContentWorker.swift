@@ -309,8 +309,8 @@ struct ContentWorker {
         }
     }
 
-    /// Lays a release out on disk. If it does not fit, the channel's abandoned transfers go first,
-    /// and then as few old releases of any channel as it takes.
+    /// Allocates a release's files. If they do not fit, this first removes the channel's abandoned
+    /// transfers, and then as few old releases of any channel as it takes.
     private mutating func store(_ id: Digest, _ bytes: [UInt8], channel: String) throws(StoreError)
     {
         let space = ContentSpace(contentStore)

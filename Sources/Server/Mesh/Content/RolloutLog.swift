@@ -4,7 +4,6 @@ internal import Logging
 internal import MeshContent
 
 extension RolloutEffect.Notice {
-    /// The counter that the notice advances.
     var event: NodeEvent? {
         switch self {
         case .activated, .activatedEarly: nil

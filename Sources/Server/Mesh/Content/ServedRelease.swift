@@ -5,7 +5,7 @@ internal import MeshContentStore
 internal import MeshCore
 internal import Synchronization
 
-/// What a channel serves, as of one moment.
+/// The releases of published files that one content channel serves over HTTP at one moment.
 package struct ServedChannel: Sendable {
     package let active: ServedRelease
     /// The stored releases that were active before, newest first, for pages that are still open.
@@ -13,7 +13,7 @@ package struct ServedChannel: Sendable {
 
     /// Nil if the channel has no active release on disk.
     ///
-    /// - Parameter trees: those in use so far, whose files need not be verified again.
+    /// - Parameter trees: the directories served so far, whose files need not be verified again.
     init?(
         _ name: String, _ rollout: ChannelRollout, contentStore: DiskContentStore,
         trees: [Digest: ServedTree]
@@ -36,7 +36,6 @@ package struct ServedChannel: Sendable {
     }
 }
 
-/// The files of one release.
 package struct ServedRelease: Sendable {
     package struct File: Sendable {
         /// The path relative to the release's directory.

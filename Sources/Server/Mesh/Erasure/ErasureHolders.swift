@@ -52,7 +52,6 @@ struct ErasureHolders {
         }
     }
 
-    /// The holders' progress with the erasures of one scope.
     struct Progress {
         fileprivate struct Entry {
             let server: Server
@@ -122,7 +121,8 @@ struct ErasureHolders {
         holders(of: scope).filter(\.isMember)
     }
 
-    /// If all shards of the centre hold a scope, each counts the servers whose receipts it stores.
+    /// The servers that have or had the scope. If all shards of the centre store it, each lists
+    /// only its own sites' servers, because only their confirmations reach it.
     private func holders(of scope: Scope) -> [Server] {
         let fleet: FleetState = store.fleet.state
         let all: [Server] = servers.filter { server in
@@ -148,7 +148,7 @@ struct ErasureHolders {
         guard let scope = erasures.first?.scope else { return Progress(entries: [], sinks: []) }
         let set = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID)
         let (ids, holders) = (set.ids, holders(of: scope))
-        // Most servers have the same receipt.
+        // Cache the erasures that each receipt confirms, because most servers' receipts are equal.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
         let hasFiles: Bool = try Eraser.concernsFiles(scope, in: store)
         let entries = try holders.map { server in
@@ -160,7 +160,7 @@ struct ErasureHolders {
                 {
                     store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
                 }
-            // Those older versions also leave the chunks of an erased file on disk.
+            // A version with `lacksCopies` also leaves the chunks of an erased file on disk.
             let outcome: State =
                 hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(

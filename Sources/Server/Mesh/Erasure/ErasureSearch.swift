@@ -105,9 +105,10 @@ struct ErasureSearch {
         }
     }
 
-    /// The log positions that make an erasure independent of the writers' clocks.
+    /// Collects a cutoff for each writer's log. An erasure covers records up to a time or up to
+    /// these cutoffs, so it also reaches records whose writer's clock was ahead.
     private struct LogBounds {
-        /// A later timestamp may lie past the erasure's time.
+        /// A version with a later timestamp may escape the erasure's time, and requires a cutoff.
         let lateAfter: UInt64
         private var required: [Author: UInt64] = [:]
         /// Logs that may hold superseded versions, whose timestamps are not at hand.

@@ -88,7 +88,6 @@ package struct ErasureService: Sendable {
         return ErasuresView(erasures: Array(listed), total: views.count)
     }
 
-    /// One erasure with the state of each holder.
     package func status(of id: String) async throws -> ErasureView {
         let all: [Erasure] = store.permanent.erasures
         guard let erasure = all.first(where: { $0.id == id }) else {

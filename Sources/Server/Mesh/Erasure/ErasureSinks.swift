@@ -33,7 +33,7 @@ final class ErasureSinks {
         -> [Holder]
     {
         var holders: [Holder] = []
-        // No sink delivers its own bridge's namespace.
+        // Search the namespaces in which bridges keep their state. No sink exports its own.
         for namespace in try ConnectorRecord.namespaces(in: store)
         where namespace != scope.namespace {
             let home = Scope(namespace: namespace, audience: .site(site))
@@ -48,7 +48,7 @@ final class ErasureSinks {
                     let unsent: Int = receipt.compare(with: erasures).count
                     holder.confirmed = Set(erasures.ids.dropFirst(unsent))
                 }
-                // A bridge writes a refusal before the receipt, so it is read after it.
+                // Read refusals last. A bridge writes them before the receipt, so none is missed.
                 holder.refused = try refusals(of: sink, in: home)
                 holders.append(holder)
             }

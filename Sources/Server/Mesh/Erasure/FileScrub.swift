@@ -7,7 +7,7 @@ internal import MeshIndex
 internal import MeshReplication
 internal import MeshStore
 
-/// Removes what erased rows have left in a server's files, once the rows themselves are deleted.
+/// Removes the traces of erased records from the activity log, query index and database files.
 struct FileScrub {
     /// The pause after a long read has blocked a step.
     private static let blockedPause = Duration.seconds(2)
@@ -50,7 +50,7 @@ struct FileScrub {
             let began = ContinuousClock.now
             let next = try removal.removeResidue(step)
             step = next ?? step
-            // Clients keep at least half of the disk's time.
+            // Pause for as long as the step took, to leave half of the disk's time to clients.
             try await Task.sleep(for: next == nil ? Self.blockedPause : .now - began)
         }
     }

@@ -26,7 +26,8 @@ struct CopyWriter: Sendable {
 
     /// Writes the open marker and the chunks.
     ///
-    /// - Returns: The author of their log; nil if a new generation began or a chunk was lost.
+    /// - Returns: the author (node and writer generation) of those records; nil if the generation
+    ///   changed meanwhile or a chunk was lost.
     func save(chunk: (Int) throws -> [UInt8]) async throws -> Author? {
         let author: Author? = try await writer.write(mark(.open)).first?.dot?.author
         try await withThrowingTaskGroup(of: Void.self) { [writer] group in

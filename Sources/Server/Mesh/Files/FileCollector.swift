@@ -24,7 +24,7 @@ struct FileCollector: Sendable {
     }
 
     private static let pendingMax: Int = 10_000
-    /// The writer loads each chunk that it deletes.
+    /// Deletions come in small batches, because the writer loads each chunk that it deletes.
     private static let deletionsPerWrite: Int = 16
 
     let writer: StoreWriter
@@ -47,7 +47,7 @@ struct FileCollector: Sendable {
             let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
                 let last: PendingCopies = earlier[scope] ?? PendingCopies()
-                // Without a sweep, missing files stay reported, and orphans restart their grace.
+                // If the sweep is skipped, bare heads stay reported and orphans' timers restart.
                 pending[scope] = PendingCopies(bareHeads: last.bareHeads)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
@@ -84,11 +84,11 @@ struct FileCollector: Sendable {
         if earlier.settledAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
         var (waiting, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
-        // An upload can fail without another write, so the feed would not show its end.
+        // A skipped upload may fail without a further write, so its scope must be swept again.
         var hasSkipped: Bool = false
         while let start = next {
             try Task.checkCancellation()
-            // This precedes the read, which may miss the head of an upload that ends meanwhile.
+            // List the uploads first. One that ends during the read could look like an orphan.
             let unfinished: Set<FileCopy> = uploads.unfinished
             let page = try parts.examine(after: start)
             next = page.next
@@ -117,8 +117,9 @@ struct FileCollector: Sendable {
         return waiting
     }
 
-    /// Only the server that deleted the copy knows that the head has come back. At any other, the
-    /// head's tombstone may be late. A new copy would escape an erasure that has not arrived.
+    /// Restores a bare head's content. The server that deleted the copy does so first. Others wait
+    /// longer, because they may merely lack the head's tombstone. All wait for a sync with the
+    /// centre, because a new copy would escape an erasure that has not arrived yet.
     ///
     /// - Parameter online: How long every round has found a central server alive.
     private func recover(
@@ -127,7 +128,7 @@ struct FileCollector: Sendable {
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.collectors.contains(store.author.node) || isOverdue,
-            // Under constant load, no anti-entropy round finds two servers in sync.
+            // A busy server is never exactly in sync, so being online long enough also counts.
             hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
         else { return }
         do {
@@ -135,7 +136,7 @@ struct FileCollector: Sendable {
         } catch { store.report(operation: "recover a file", error: error) }
     }
 
-    /// In a shared scope, every site of the fleet would otherwise write the same tombstones.
+    /// Only the centre and the involved servers clean a shared scope, to avoid duplicate deletions.
     private func isResponsible(in scope: Scope, involved: Set<NodeID>) -> Bool {
         if case .site = scope.audience { return true }
         let own: Certificate = store.identity.certificate
@@ -166,7 +167,7 @@ struct FileCollector: Sendable {
             }
     }
 
-    /// A server without a link to the centre relies on all of its peers instead.
+    /// Whether all central peers, or all peers if none is central, have been in sync since then.
     private func hasSyncedWithCentre(since: Instant, node: NodeSnapshot) -> Bool {
         let central: [PeerStatus] = node.peers.filter { $0.syncState.certificate.ticket.isCentral }
         if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }

@@ -16,7 +16,7 @@ struct FileRecovery: Sendable {
 
     /// Writes nothing unless the whole content is still retained for undo.
     func run() async throws {
-        // A head can have several deleted copies, of which an earlier one was just recovered.
+        // There is nothing to do if another deleted copy of this file has just been recovered.
         guard try parts.completeCopy(of: file.head, at: file.copy.owner) == nil else { return }
         let hash = RunningHash()
         for index in 0..<file.head.chunkCount { hash.update(try chunk(index)[...]) }

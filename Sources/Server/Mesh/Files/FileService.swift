@@ -8,7 +8,8 @@ internal import Synchronization
 
 /// Stores and reads values of up to 64 MiB with constant memory.
 ///
-/// A file is listed, followed and deleted like any record, through `RecordService`.
+/// A file consists of chunk records and a head, the metadata record under its key. The head is
+/// listed, followed and deleted like any record, through `RecordService`.
 public struct FileService: Sendable {
     /// Returns the next piece of a file, or nil at its end.
     public typealias Source = @Sendable () async throws -> [UInt8]?
@@ -71,14 +72,14 @@ public struct FileService: Sendable {
                 .damaged,
                 "this server lacks part of the file '\(key)'; try again or use another server")
         }
-        // The state's tag does not tell siblings apart, and servers order log entries differently.
+        // If the key has several versions, its ETag does not identify one, so use the upload's ID.
         let isAmbiguous: Bool = upload != nil || record.hasOtherEntries
         return MeshFile(
             record: record, entityTag: isAmbiguous ? head.upload : record.version, head: head,
             copy: copy, parts: parts, readers: store.readers)
     }
 
-    /// Applies a put whose value is a live head of its key, as when a conflict is resolved.
+    /// Writes an existing version of a file again, given its head, as when resolving a conflict.
     ///
     /// The content is copied, because another server may be deleting the chunks of that head.
     package func rewrite(
@@ -88,7 +89,7 @@ public struct FileService: Sendable {
             let head = FileHead(contentType: type, body: body)
         else { throw MeshError(.badJSON, "the value is not the head of a file") }
         let key = try RecordKey(validating: put.key)
-        // A retry finds the same content under the upload of its first attempt.
+        // Search by content, because an earlier attempt may have replaced the named upload.
         let live: FileHead? = try reader.versions(
             of: key, in: put.namespace, site: options.site, as: access
         ).records.compactMap(\.fileHead).first { $0.hash == head.hash && $0.size == head.size }

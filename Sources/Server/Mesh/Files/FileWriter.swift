@@ -49,16 +49,16 @@ package struct FileWriter: Sendable {
         let head = FileHead(size: spool.size, type: type, hash: spool.hash, request: request)
         let write: PreparedWrite = try records.prepare(put.storing(head), options, as: access)
 
-        // A log cannot delete the chunks of an upload that loses the race for its key.
+        // Uploads to one key of a log namespace take turns: a loser's chunks could not be deleted.
         if isLog { try await uploads.lock(name) }
         defer { if isLog { uploads.unlock(name) } }
-        // A retry needs no chunks, and a log namespace refuses any other write to an existing key.
+        // Skip the chunks if the write was already applied, or if a log will refuse its used key.
         guard try await records.wouldApply(write),
             try !isLog || store.get(name.key, in: name.scope) == nil
         else { return try await records.submit(write) }
 
-        // The head's ack covers the chunks only if the same writer generation wrote them. A pause
-        // or a repair starts a new generation, and the chunks are then written again.
+        // An acknowledgement of the head covers the chunks only if all are in one log. If a pause
+        // or a repair starts a new writer generation, and so a new log, they are written again.
         for _ in 0..<Self.attemptsMax {
             let upload = CopyWriter(of: head, at: name, in: writer)
             uploads.begin(upload.copy)

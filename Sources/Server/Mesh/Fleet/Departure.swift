@@ -20,7 +20,7 @@ struct Departure: Sendable {
     let state: DepartureState
     let lifecycle: Lifecycle
 
-    /// Writes are refused meanwhile, because one after the last anti-entropy round would be lost.
+    /// Hands over and leaves. Writes are refused meanwhile, because no peer might receive them.
     ///
     /// - Parameter isForced: whether to leave even if no peer holds everything.
     /// - Returns: the peer that holds everything, or the shards of the centre that together do. It
@@ -38,10 +38,10 @@ struct Departure: Sendable {
                 writer.refuseWrites(true)
                 target = await name(of: try await handOver(isForced: isForced))
             }
-            // After a forced departure, the rows may be the only copy of something.
+            // Mark the remote database for removal, unless it may hold the only copy of records.
             if store.leased != nil { try directory.remoteStore.set(.removeStore, to: !isForced) }
             try directory.markLeft()
-            // A standby has a data directory of its own, and would bring this server back.
+            // Record the departure in the database too, or a standby would bring this server back.
             storage.identityChanged()
         } catch {
             engine.post(.stay)
@@ -77,7 +77,7 @@ struct Departure: Sendable {
         }
     }
 
-    /// This server may hold the only escrowed copy of a locked server's key.
+    /// Refuses while an owner of an escrowed storage key is not linked: this may be the only copy.
     private func requireEscrowOwnersLinked() async throws {
         let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
         let own: NodeID = store.identity.certificate.node

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshEngine
 internal import Synchronization
 
-/// How far this server is with leaving its mesh.
+/// Tracks this server's permanent departure from the mesh, and allows one attempt at a time.
 final class DepartureState: Sendable {
     private enum Phase {
         case member

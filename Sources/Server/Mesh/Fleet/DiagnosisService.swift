@@ -78,7 +78,7 @@ struct DiagnosisService {
         return WhyView(facts.status.name, cause, addresses: tried.map { AddressView($0) })
     }
 
-    /// Reads the database, so a fault of this server's disk must be ruled out first.
+    /// Whether the server may read any scope stored here. Call it only if the disk works.
     private func shares(_ server: FleetSurvey.Server) throws -> Bool {
         let scopes = try store.scopes().filter { $0 != NamespacePolicy.scope }
         return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }

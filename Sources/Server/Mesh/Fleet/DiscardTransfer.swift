@@ -11,11 +11,12 @@ internal import Synchronization
 
 /// Fetches the records that a revocation or a fork discarded, from this server or from another.
 ///
-/// Another server responds through `RemoteInquiries`, in a record that no erasure covers. It is
-/// therefore encrypted with ephemeral keys, and nobody can read it after the transfer.
+/// Another server responds through `RemoteInquiries`, in a record that an erasure of the data would
+/// not remove. The response is encrypted with ephemeral keys, so nobody can read it later.
 package struct DiscardTransfer: Sendable {
     package typealias Body = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
 
+    /// A piece of an export: the responder's ephemeral public `key`, and the ciphertext in `box`.
     struct Chunk: Codable {
         let key: Data
         let box: Data
@@ -81,7 +82,7 @@ package struct DiscardTransfer: Sendable {
         return bytes
     }
 
-    /// Responds to the subject `INDEX KEY INCIDENT NAMESPACE`.
+    /// Serves one chunk. The request's subject is `INDEX PUBLIC_KEY INCIDENT NAMESPACE`.
     func chunk(for subject: String) throws -> Chunk {
         let words: [String] = subject.split(separator: " ").map(String.init)
         let key: AgreementKey = Self.ephemeralKey()

@@ -15,7 +15,7 @@ package import MeshTrust
 public struct FleetService: Sendable {
     let surveyor: HealthSurveyor
     let readiness: ReadinessCheck
-    /// Inquiries and their responses are records.
+    /// Writes diagnostic requests to other servers and their responses, which travel as records.
     let writer: StoreWriter
     let inquiryState = InquiryState()
     private var sharedSurvey: SharedSurvey?
@@ -108,7 +108,6 @@ public struct FleetService: Sendable {
             sites: try await survey().assessment.sites.map { SiteView($0) })
     }
 
-    /// The channels, with the assessment of each server's content.
     package func content() async throws -> AssessedContent {
         guard let sharedSurvey else {
             return try AssessedContent(try await HealthSurvey(surveyor, awaitsContent: true))
@@ -116,7 +115,6 @@ public struct FleetService: Sendable {
         return try AssessedContent(try await sharedSurvey.value)
     }
 
-    /// What discovery has sent, heard and dialled.
     package func discovery() async throws -> DiscoveryView {
         let health: HealthSurvey = try await HealthSurvey(surveyor)
         let survey: FleetSurvey = health.fleet

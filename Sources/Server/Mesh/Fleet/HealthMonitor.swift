@@ -46,7 +46,7 @@ package struct HealthMonitor: Sendable {
         (self.store, contentService, self.engine, self.clock) = (store, content, engine, clock)
     }
 
-    /// The newest facts that can be read. Requests report a read that fails.
+    /// Rereads the facts. If that fails or hangs, it returns the last known ones without an error.
     func refresh() async -> (StoredFacts, Content) {
         await state.stored.result(read: readStored) { try await waitForStall() }
         await state.content.result(read: readContent) {
@@ -55,7 +55,6 @@ package struct HealthMonitor: Sendable {
         return (state.stored.last, state.content.last)
     }
 
-    /// Why the server is not ready, and since when.
     var unready: (reason: String, since: Instant)? { state.unready.withLock { $0 } }
 
     func note(unready reason: String?) {
@@ -67,7 +66,6 @@ package struct HealthMonitor: Sendable {
         try await state.stored.value(read: readStored) { try await waitForStall() }
     }
 
-    /// The stored scopes with their live records.
     func scopes() async throws -> [(scope: Scope, records: Int)] {
         try await state.scopes.value { _ in
             try await read { store in try store.scopes().map { ($0, try store.liveCount(in: $0)) } }
@@ -88,7 +86,6 @@ package struct HealthMonitor: Sendable {
     /// When the API's certificate expires, in seconds since 1970; nil without TLS.
     var certificateExpiry: UInt64? { state.certificateExpiry.withLock { $0 } }
 
-    /// Notes the expiry of the certificate that the API now presents.
     package func note(certificateExpiry time: UInt64) {
         guard time != certificateExpiry else { return }
         state.certificateExpiry.withLock { $0 = time }
@@ -100,7 +97,7 @@ package struct HealthMonitor: Sendable {
         guard let expiry = certificateExpiry, expiry < ActivityLog.nowMilliseconds / 1000 else {
             return false
         }
-        // The report allows for a wrong clock on this host.
+        // Confirm with the engine's health report, which corrects for a wrong clock on this host.
         return await reports(.certificateExpired)
     }
 

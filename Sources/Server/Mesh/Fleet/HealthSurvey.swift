@@ -50,7 +50,7 @@ struct HealthSurvey: Sendable {
         assessment = Assessment(facts)
     }
 
-    /// Another shard of the centre has other sites' releases, so it assesses its own servers.
+    /// Whether this server assesses the other's content. Each central shard assesses its own.
     private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
         let site = other.ticket.site
         if site == own.ticket.site { return true }

@@ -12,7 +12,7 @@ internal import MeshTrust
 package struct IncidentService: Sendable {
     private typealias SiteIncident = (site: String, incident: Incident)
 
-    /// The search for the keys of records that are gone reads this many keys of a scope.
+    /// The most keys of a scope that are hashed in search of an incident's keys.
     private static let searchedKeysMax: Int = 100_000
 
     let writer: StoreWriter
@@ -74,7 +74,8 @@ package struct IncidentService: Sendable {
         return entry
     }
 
-    /// An erased key is not found, because only stored records can supply one.
+    /// Finds the affected keys. An incident stores only log positions and key hashes (0 if
+    /// unknown), which are matched against stored records. An erased key is therefore not found.
     private func keys(of incident: Incident) throws -> [Incident.Item: RecordKey] {
         var keys: [Incident.Item: RecordKey] = [:]
         for (scope, items) in Dictionary(grouping: incident.items, by: \.scope) {

@@ -10,7 +10,7 @@ internal import MeshTrust
 struct Inquiries {
     /// The most requests that `pending` reads. Answered ones count: each sender keeps its key.
     private static let readMax: Int = 256
-    /// Older requests to release rights are ignored. This exceeds the uncorrected clock error.
+    /// A request to release counter rights expires at this age, which exceeds normal clock skew.
     private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
     private let writer: StoreWriter
@@ -59,7 +59,7 @@ struct Inquiries {
             let now: UInt64 = store.milliseconds
             let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
             if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
-            // A neighbour could write to that key, and so suppress the response.
+            // Only this server's own response counts, so a neighbour cannot suppress it.
             let last = try store.get(Inquiry.Response.key(of: own, to: requester), in: scope)?
                 .versions
                 .first { $0.dot.author.node == own }

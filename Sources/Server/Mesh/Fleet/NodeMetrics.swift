@@ -30,7 +30,7 @@ extension FleetService {
     }
 }
 
-/// Labels come from closed sets and from site names, never from keys or from what clients send.
+/// Builds the Prometheus metrics. Labels are site names or constants, never keys or client input.
 private struct NodeMetrics {
     let surveyor: HealthSurveyor
     let readiness: ReadinessCheck

@@ -25,7 +25,6 @@ extension FleetService {
 /// `meshctl ask`: sends a diagnostic request to another server as a record, and answers those that
 /// arrive.
 package struct RemoteInquiries: Sendable {
-    /// An HTTP status with a JSON body.
     package typealias Reply = (status: UInt16, body: [UInt8])
 
     private static let timeout = Duration.seconds(10)
@@ -84,7 +83,7 @@ package struct RemoteInquiries: Sendable {
             try await Task.sleep(for: Self.pollInterval)
         }
         if inquiry.topic == .releaseRights {
-            // This supersedes the request, which could otherwise take effect minutes later.
+            // Overwrite the request with a read-only one, or it could take effect minutes later.
             let harmless = Inquiry(number: inquiry.number, .rights, subject: "")
             try await Inquiries(writer: writer).send(harmless, to: target)
         }

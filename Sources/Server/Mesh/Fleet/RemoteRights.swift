@@ -16,19 +16,20 @@ package struct RemoteRights: Sendable {
 
     package init(_ fleet: FleetService) { inquiries = fleet.inquiries }
 
-    /// Returns nil for this server's own site.
+    /// Asks another site for the state of its rights. Returns nil for this server's own site.
     package func status(of site: String) async throws -> RemoteInquiries.Reply? {
         if site == store.site || site == store.appSite { return nil }
         return try await ask(.rights, at: site, about: nil)
     }
 
-    /// Returns nil unless this server is central and the name has another site in it.
+    /// Asks the site of the dead server `SITE/NAME` to take over its rights. Returns nil if the
+    /// request is to be handled locally: it names no other site, or this server is not central.
     package func release(_ server: String) async throws -> RemoteInquiries.Reply? {
         guard Inquiries.maySend(store.identity.certificate), server.contains("/"),
             !server.hasPrefix("\(store.site)/")
         else { return nil }
         let dead: Certificate = try await inquiries.fleet.certificate(of: server)
-        // A client that disconnects must not keep an unanswered request from being withdrawn.
+        // A separate task outlives a disconnecting client, so a timed-out request is withdrawn.
         return try await Task(executorPreference: store.readers) {
             try await ask(.releaseRights, at: dead.ticket.site, about: dead.node)
         }.value

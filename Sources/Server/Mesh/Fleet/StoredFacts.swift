@@ -31,7 +31,8 @@ struct StoredFacts: Sendable {
         stock = last.stock
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
-        // A server that cannot see a fork's acknowledgement ignores it, or would warn for ever.
+        // Report forks (conflicting commits of one author) until an operator acknowledges them.
+        // Skip the sites whose acknowledgements this server cannot see, or it would warn for ever.
         let log: IncidentLog = IncidentLog(store)
         forked = try store.logs.forkedAuthors().filter {
             try !incidents.acknowledgedForks.contains($0.node)

@@ -15,6 +15,7 @@ struct StrandedStockScan: Sendable {
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false
+    /// Maps the owner of each unusable share to the server that blocks it, both by short node ID.
     private var blockers: [UInt64: UInt64] = [:]
     private var next: Instant = Instant(nanoseconds: 0)
     private var waitingSince: Instant?
@@ -25,6 +26,7 @@ struct StrandedStockScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
+        // A server cannot spend its own or inherited shares while it may lack earlier sales.
         waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
             let own: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)

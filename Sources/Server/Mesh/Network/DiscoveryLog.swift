@@ -46,7 +46,6 @@ package struct DiscoveryLog: Sendable {
     package private(set) var overflow: UInt64 = 0
     /// Interfaces on which beacons are sent now.
     package var interfaces: [Interface] = []
-    /// When discovery started.
     package var began: Instant?
     /// Configured interfaces that are not up on this host.
     package var missingInterfaces: [String] = []

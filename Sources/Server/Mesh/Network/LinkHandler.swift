@@ -133,7 +133,7 @@ final class LinkHandler: Sendable {
 
     private func received(_ bytes: [UInt8], on connection: LinkConnection) {
         let link = LinkID(connection.number)
-        // Content bypasses the engine, because its worker has a thread and limits of its own.
+        // Content messages, whose tags are even, bypass the engine for a queue of their own.
         if let tag = bytes.first, ContentMessage.tags.contains(tag), tag.isMultiple(of: 2) {
             return content.receive(bytes, from: link.number)
         }

@@ -6,7 +6,6 @@ internal import MeshStore
 internal import MeshTransport
 
 extension MeshConfiguration {
-    /// The multicast settings for discovery.
     var beacons: BeaconPort.Group {
         var settings = BeaconPort.Group()
         settings.v4 = beaconGroup

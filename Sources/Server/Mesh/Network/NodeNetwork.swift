@@ -86,7 +86,6 @@ struct NodeNetwork: Sendable {
         beacons.send(beacon)
     }
 
-    /// Runs until the task is cancelled.
     func followInterfaces() async { await discovery.followInterfaces(of: beacons, group: group) }
 
     func close() async {

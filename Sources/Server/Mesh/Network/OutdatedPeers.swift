@@ -4,10 +4,10 @@ internal import MeshCore
 
 /// Remembers the servers whose version is too old to link here, by `SITE/NAME`.
 struct OutdatedPeers: Sendable {
-    /// A server that has not tried for this long may be away for another reason.
+    /// An entry expires after this time, because the server may by then be down for another reason.
     private static let lifetime: Duration = .seconds(3600)
 
-    /// The names come from signed tickets, so only a larger fleet reaches the capacity.
+    /// Only members of the mesh get an entry, so an attacker cannot fill the cache.
     private var entries: BoundedCache<String, (reason: String, last: Instant)> =
         BoundedCache(capacity: 65_536)
 

@@ -43,7 +43,6 @@ struct SharedAddress {
     private var unlinkedSince: [NodeID: ContinuousClock.Instant] = [:]
     private var lastFailure: String?
 
-    /// Returns nil if `text` is not an IP address.
     init?(
         _ text: String, writer: StoreWriter, engine: EngineHandle, readiness: ReadinessCheck,
         clock: NodeClock, logger: Logger
@@ -103,8 +102,8 @@ struct SharedAddress {
             isReady: await readiness.unreadyReason() == nil, isIneligible: isBarred)
     }
 
-    /// The live neighbours. One without a link counts only after `settlingTime`, because a killed
-    /// server's link closes before the failure detector notices that it is dead.
+    /// The live neighbours. One that has lost its link is left out for `settlingTime`, because it
+    /// may have been killed, which the failure detector notices only later.
     private mutating func present(_ neighbours: Neighbours) -> Set<NodeID> {
         let now = ContinuousClock.now
         unlinkedSince = unlinkedSince.filter { neighbours.alive.contains($0.key) }
@@ -157,7 +156,6 @@ struct SharedAddress {
         try? interface.remove()
     }
 
-    /// Logs a failure unless it repeats the previous one.
     private mutating func logFailure(_ reason: String) {
         if lastFailure != reason { logger.log(.addressFailed, "site.address: \(text): \(reason)") }
         lastFailure = reason

@@ -119,7 +119,7 @@ final class EngineHandle: Sendable {
         return isQueued
     }
 
-    /// Ticks and peers' messages never wait for the writer, whose disk may hang.
+    /// Whether `batching` may delay an item. Ticks and messages must not wait for a hanging disk.
     private static func isBatched(_ item: Item) -> Bool {
         switch item {
         case .input(.committed), .input(.acknowledge), .input(.ingested): true

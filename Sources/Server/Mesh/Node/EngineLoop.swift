@@ -29,7 +29,7 @@ struct EngineLoop {
         }
     }
 
-    /// Messages leave after at most so many inputs, so that a long queue does not delay a pong.
+    /// Outgoing messages are flushed after this many inputs, so a long queue cannot delay a pong.
     private static let inputsPerFlush: Int = 128
 
     /// Must be called on `loop`.

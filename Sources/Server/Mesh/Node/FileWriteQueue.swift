@@ -23,7 +23,6 @@ final class FileWriteQueue: Sendable {
         }
     }
 
-    /// Waits until all work is done.
     func finish() async {
         await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
     }

@@ -22,6 +22,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case gatewayBypassed = "gateway_bypassed"
     case gatewayRestored = "gateway_restored"
     case clockCorrected = "clock_corrected"
+    /// This server has acquired the site's floating IP address, or has given it up.
     case addressTaken = "address_taken"
     case addressGiven = "address_given"
     case addressFailed = "address_failed"
@@ -39,6 +40,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case revoked
     case ticketUsedTwice = "ticket_used_twice"
     case locked
+    /// An escrowed storage key was sent to its owner.
     case keyHanded = "key_handed"
     case unlockCodeIssued = "unlock_code_issued"
     case unlockCodeUsed = "unlock_code_used"
@@ -54,11 +56,13 @@ package enum LogCode: String, CaseIterable, Sendable {
     case diskRecovered = "disk_recovered"
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
+    /// The database of local, unreplicated metadata is corrupt.
     case notesCorrupt = "notes_corrupt"
     case writesLost = "writes_lost"
     case retryUnverified = "retry_unverified"
     case housekeepingFailed = "housekeeping_failed"
     case storeOperationFailed = "store_operation_failed"
+    /// An author has signed two different commits with the same sequence number (a fork).
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
     case erasureDone = "erasure_done"
@@ -85,6 +89,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case probeFailed = "probe_failed"
 
     // The HTTP API.
+    /// The TLS certificate is expiring, or cannot be read.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
     case certificateRenewed = "certificate_renewed"
@@ -177,7 +182,6 @@ package enum LogCode: String, CaseIterable, Sendable {
         }
     }
 
-    /// The metadata key that holds the code.
     package static let metadataKey = "code"
 }
 

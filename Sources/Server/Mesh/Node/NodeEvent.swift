@@ -18,6 +18,7 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case contentProbeFailed = "content_probe_failed"
     case contentProbeNotRun = "content_probe_not_run"
     case contentRefused = "content_refused"
+    /// Two content releases have the same number.
     case contentReleaseTwice = "content_release_twice"
     case contentStatusUnwritten = "content_status_unwritten"
     case datagramBadAddress = "datagram_bad_address"
@@ -32,11 +33,15 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case httpConnectionOverLimit = "http_connection_over_limit"
     case httpFeedOverLimit = "http_feed_over_limit"
     case httpRateOverLimit = "http_rate_over_limit"
+    /// An unauthenticated HTTP connection was evicted.
     case httpStrangerTurnedAway = "http_stranger_turned_away"
+    /// A peer has sent a mesh secret that was not new.
     case secretKnown = "secret_known"
+    /// The queue of background file writes was full.
     case fileOverLimit = "file_over_limit"
     case secretRefused = "secret_refused"
     case storeOperationFailed = "store_operation_failed"
+    /// The log of rejected hosts was full.
     case strangerOverLimit = "stranger_over_limit"
 }
 
@@ -49,7 +54,6 @@ final class NodeCounters: Sendable {
     func count(_ refusal: BeaconRefusal) { refusedBeacons.withLock { $0.add(refusal) } }
     func count(_ error: LinkError.Code) { failedLinks.withLock { $0.add(error) } }
 
-    /// The counts by the names that the metrics use.
     var named: [String: UInt64] {
         var all: [String: UInt64] = events.withLock { $0.byName }
         for (name, count) in refusedBeacons.withLock({ $0.byName }) {

@@ -93,7 +93,7 @@ struct NodeRunner: Sendable {
         timer.cancel()
     }
 
-    /// A new process rebuilds a corrupt database, and waits for a database server.
+    /// Requests a restart if that can help: to rebuild a corrupt database, or await a remote one.
     private func restarts(after error: StartupError) -> Bool {
         guard store.reader.leased != nil else { return storageMonitor.restartIfCorrupt() }
         logger.log(.leaseLost, "Restarting because the database failed during the start")

@@ -9,7 +9,6 @@ package import MeshMembership
 package struct NodeSnapshot: Sendable {
     /// The time of the snapshot, on the node's monotonic clock.
     package var at = Instant(nanoseconds: 0)
-    /// The linked peers.
     package var peers: [PeerStatus] = []
     /// The linked peers whose response to a ping is overdue.
     package var overdue: Set<NodeID> = []
@@ -51,7 +50,6 @@ package struct NodeSnapshot: Sendable {
 
 /// The other servers of a site.
 package struct Neighbours: Sendable {
-    /// Those that are linked with this one.
     package var linked: Set<NodeID> = []
     /// Those that the failure detector considers alive, directly or through other servers.
     package var alive: Set<NodeID> = []

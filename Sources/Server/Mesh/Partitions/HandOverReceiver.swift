@@ -28,7 +28,7 @@ struct ScopeFrontiers: Codable, Sendable {
         }
     }
 
-    /// Shortens the logs to what is still held.
+    /// Lowers each log's sequence number to that in `current`, or to 0 if the log is gone.
     mutating func limit(to current: [String: UInt64]?) {
         for (log, frontier) in logs { logs[log] = min(frontier, current?[log] ?? 0) }
     }
@@ -95,7 +95,7 @@ struct HandOverReceiver: Sendable {
         return known.count
     }
 
-    /// Otherwise two servers that leave together could each rely on the other, and lose data.
+    /// Refuses if this server is leaving too, because each could rely on the other and lose data.
     private func requireStaying() throws {
         guard departure.isStaying else { throw RelayFailure("its server is leaving too") }
     }

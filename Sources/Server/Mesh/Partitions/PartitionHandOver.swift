@@ -59,7 +59,7 @@ struct PartitionHandOver {
 
     /// Waits until the successors hold everything that is here now.
     ///
-    /// - Returns: those in this server's range that responded. They cover it.
+    /// - Returns: the successors that responded. Together they cover this server's range of sites.
     private func awaitReplication(_ candidates: [PartitionMap.Partition]) async throws
         -> [PartitionMap.Partition]
     {
@@ -77,7 +77,7 @@ struct PartitionHandOver {
             }
             guard ContinuousClock.now < deadline else { throw Self.failure(pending, results) }
             try await Task.sleep(for: Self.retryDelay)
-            // A log that was since summarised, or truncated by a revocation, would never arrive.
+            // Stop waiting for records that compaction or a revocation has since removed here.
             let current = Dictionary(
                 uniqueKeysWithValues: try ScopeFrontiers.all(in: store).map {
                     ($0.scope, $0.logs)

@@ -46,7 +46,7 @@ package struct PartitionService: Sendable {
     package func waitForMap() async throws {
         if hasMap { return }
         surveyor.engine.publishMembership()
-        // The engine answers in order.
+        // The engine works in order, so the map is published once the snapshot returns.
         _ = await surveyor.engine.snapshot()
         guard hasMap else {
             throw Problem(.partitionUnavailable, "this server is not running; use another")
@@ -59,7 +59,7 @@ package struct PartitionService: Sendable {
     /// Whether no other partition is responsible for a site.
     package func serves(_ site: String) -> Bool { !isSharded || map.share(of: site).owner == home }
 
-    /// Takes the engine's view.
+    /// Stores the partition map and the gateway that the engine has computed.
     ///
     /// - Returns: the ranges that this partition owns; nil if this server needs no other.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
@@ -192,7 +192,7 @@ package struct PartitionService: Sendable {
         }
     }
 
-    /// A gateway connects a neighbour's call with its own, until the called end closes.
+    /// On a gateway, forwards a call from its own site to another shard, until that one closes it.
     private static func pipe(_ caller: RelayCall, _ called: RelayCall) async throws {
         let requests = Task {
             while let message = try await caller.receive() { try await called.send(message) }

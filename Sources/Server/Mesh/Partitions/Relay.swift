@@ -16,7 +16,6 @@ final class Relay: Sendable {
 
     private struct Key: Hashable {
         let call: UInt64
-        /// Whether this server was called.
         let isIncoming: Bool
     }
 

@@ -20,7 +20,6 @@ package struct Indexes: Sendable {
         try queryEngine.index.definition(of: namespace)
     }
 
-    /// The indexes of the namespaces that a client may read.
     package func all(as access: Access) throws -> [IndexView] {
         try definitions.all().compactMap { name, _ in
             guard access.mayRead(name) else { return nil }
@@ -40,7 +39,7 @@ package struct Indexes: Sendable {
             throw QueryErrors(store: store, index: queryEngine.index).explain(error)
         }
         var view = Self.view(of: index, namespace)
-        // Whether a list or an object matters depends on the query.
+        // Omit warnings about arrays and objects, which are a problem only for some queries.
         view.warnings = statistics.warnings(for: index.fields.map { FieldUse($0.path, .any) })
             .filter { $0.code != .notScalar }
             .map {

@@ -12,7 +12,7 @@ internal import Synchronization
 
 /// Wakes the subscribers of the live queries that a write can affect.
 ///
-/// A result lasts as long as it has a subscriber, so the hub's limit bounds their number.
+/// Subscribers of equal queries share one result. `ChangeHub` limits the number of subscribers.
 final class LiveQueries: IndexObserver {
     /// One client's subscription to a shared result.
     final class Subscriber: Sendable {
@@ -39,7 +39,7 @@ final class LiveQueries: IndexObserver {
         }
     }
 
-    /// After an update that affected no result, the writes of this period share the next one.
+    /// The pause after an index update that affected no result, so that further writes are batched.
     private static let pause: Duration = .milliseconds(25)
     /// The index catches up this often even on unobserved writes, so that no backlog builds up.
     private static let backlogMax: Duration = .seconds(2)
@@ -122,6 +122,7 @@ final class LiveQueries: IndexObserver {
                 let weight: Int = weights[id, default: 0] + change.weight
                 weights[id] = weight
                 let isAffected: Bool = shared.invalidate { page in
+                    // Beyond this cost of matching changes, rerunning the query is cheaper.
                     if weight > shared.footprint.weightMax { return true }
                     return shared.footprint.isAffected(
                         by: change, in: namespace, page: page, matcher: matcher)
@@ -141,7 +142,7 @@ final class LiveQueries: IndexObserver {
         wakeSubscribers(of: ids)
     }
 
-    /// This reads the registry again, because a client may just have joined an outdated result.
+    /// Rereads the registry, because a client may have subscribed since the caller copied it.
     private func wakeSubscribers(of ids: [Int]) {
         if ids.isEmpty { return }
         hasWoken.store(true, ordering: .relaxed)

@@ -3,7 +3,6 @@
 internal import MeshIndex
 internal import MeshStore
 
-/// The state behind a node's queries.
 final class QueryEngine: Sendable {
     let index: FieldIndex
     let live: LiveQueries

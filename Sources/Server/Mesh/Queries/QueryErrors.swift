@@ -13,7 +13,6 @@ struct QueryErrors {
     let store: StoreReader
     let index: FieldIndex
 
-    /// Classifies an error of the query parser or the index.
     func explain(_ error: any Error) -> MeshError {
         switch error {
         case let refusal as QueryError: MeshError(.badSelector, refusal.description)

@@ -43,7 +43,6 @@ package struct SQLStatements: Sendable {
     package struct Outcome<Rows: Sendable>: Sendable {
         package let rows: Rows
         package let warnings: [FieldWarning]
-        /// The namespaces that it read.
         package let namespaces: [String]
     }
 
@@ -101,7 +100,6 @@ package struct SQLStatements: Sendable {
         try await run(job, into: CSVSpool(writer, in: queryEngine.spoolSpace))
     }
 
-    /// The named statements that a client may run.
     package func all(as access: Access) throws -> [StatementView] {
         try definitions.all().compactMap { name, document in
             guard Self.mayRun(name, access), let parsed = try? Self.parse(document) else {

@@ -41,7 +41,7 @@ final class SharedResult: Sendable {
             validity.withLock { $0 = .running }
             let result: ResultPage = try run()
             last = try LiveResult(result, to: footprint.query)
-            // With an offset, the cursor is where this page begins.
+            // The cursor marks the page's end only if it has no offset; otherwise it is the start.
             let page = QueryFootprint.Page(
                 end: result.next?.offset == 0 ? result.next?.cursor : nil,
                 joinedKeys: result.joinedKeys)

@@ -5,7 +5,7 @@ internal import MeshCore
 internal import MeshIndex
 package import MeshStore
 
-/// The query indexes of a process that waits for the lease of its store.
+/// Maintains the query indexes of a standby process, so that they are ready when it takes over.
 package enum StandbyIndex {
     /// Keeps them current until the task is cancelled.
     package static func follow(

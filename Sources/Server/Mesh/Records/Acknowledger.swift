@@ -151,8 +151,8 @@ package struct Acknowledger: Sendable {
                 position.dot, in: position.scope, required.level, within: required.wait, reply: done
             )
         }
-        // Another server's write was on its disk before it came here. Only that server can ask
-        // who else has it.
+        // The write is another server's, and only its author can collect acknowledgements. So just
+        // two copies are known: the author's and this one.
         let (ticket, own) = (names.ticket(of: author), store.fleet.certificate)
         let isMet =
             switch required.level {
@@ -163,7 +163,6 @@ package struct Acknowledger: Sendable {
         done(AckStatus(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
     }
 
-    /// Collects the results for several positions.
     private final class Results: Sendable {
         private let all = Mutex<[LogPosition: AckTracker.Status]>([:])
 

@@ -7,7 +7,6 @@ internal import MeshRules
 internal import MeshStore
 
 extension MeshError {
-    /// Tells a client what to do with a value that is too large for a record.
     package static let largeValueAdvice: String =
         "store a larger value as a file, with PUT /v1/files/{namespace}/{key}"
 
@@ -47,7 +46,7 @@ extension MeshError {
 }
 
 extension Write {
-    /// - Parameter code: differs between a single write and a batch, as it was released.
+    /// - Parameter code: `tooLarge` for a single write and `limit` for a batch, as clients expect.
     func checkSize(failingWith code: ErrorCode) throws(MeshError) {
         guard body.count > Record.bodyBytesMax else { return }
         throw MeshError(

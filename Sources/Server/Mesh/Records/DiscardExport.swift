@@ -35,7 +35,7 @@ struct DiscardExport: Sendable {
         }
     }
 
-    /// The result is small enough for one response on a slow link, and empty at the end.
+    /// Returns the next 16 KiB of NDJSON, which suits a slow link. It is empty at the end.
     mutating func nextChunk() throws -> [UInt8] {
         let limit: Int = 16 << 10
         while buffer.count < limit, let (name, versions) = keys.popLast() {
@@ -45,7 +45,8 @@ struct DiscardExport: Sendable {
         return Array(buffer.prefix(limit))
     }
 
-    /// An import replaces the whole value, so fields are merged with what is live.
+    /// Appends the lines for one key. An import replaces the whole value, so discarded fields are
+    /// merged with the live fields that they do not overwrite.
     private mutating func render(_ name: KeyName, _ versions: [HeldVersion]) throws {
         var seen: Set<Record> = []
         let lost: [HeldVersion] = versions.filter {
@@ -63,7 +64,7 @@ struct DiscardExport: Sendable {
                     })
         }
         if lost.allSatisfy({ $0.merge == .counter }) {
-            // An imported value would undo the sales since the export.
+            // Report only the lost amount, because importing a total would undo later increments.
             let amount: Int64 = Self.sum(lost + live) - Self.sum(live)
             return try warn("\(name.scope) \(name.key): increment by \(amount) to restore it")
         }

@@ -110,7 +110,7 @@ public struct MeshRecordPage: Sendable {
     public let next: String?
     /// On the first page only: following the change feed from here misses no later change.
     public let cursor: String?
-    /// Fewer than the records if log entries share a key.
+    /// The number of distinct keys, which is lower than that of records if log entries share a key.
     package let keyCount: Int
 }
 

@@ -18,7 +18,6 @@ package struct Namespaces: Sendable {
     private var store: StoreReader { writer.reader }
     let partitions: PartitionService
 
-    /// The policies of the namespaces that `isVisible` accepts.
     package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
         NamespacesView(
             namespaces: try store.policies.all().filter { isVisible($0.namespace) }.map {
@@ -131,6 +130,7 @@ package struct Namespaces: Sendable {
             Array(try MeshJSON.encode(fields)) + [UInt8(ascii: "\n")]
         }
         let root = store.identity.root
+        // `stands` is the allowlist of signatures by retired keys that remain valid.
         let mesh: [String: String] = [
             "kind": "mesh", "id": root.meshID.description, "root": Hex.encode(root.encoded),
             "stands": Hex.encode(root.allowlist.encoded),

@@ -62,7 +62,7 @@ package struct RecordReader: Sendable {
         let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         let validity: Validity? = watches ? store.validity(of: key, in: scope) : nil
         if let state = try store.get(key, in: scope) {
-            // These values combine several records, of which some may be missing.
+            // Counters and field maps merge several records, so they may be wrong during a repair.
             if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
                 try store.repairs.requireComplete(scope)
             }
@@ -127,7 +127,6 @@ package struct RecordReader: Sendable {
         try store.cachedPage(name, in: listing.scope, encode: encode)
     }
 
-    /// Validates the key after which a page starts.
     static func start(_ after: String) throws(MeshError) -> RecordKey {
         do { return try RecordKey(after) } catch {
             throw MeshError(.badAfter, "'after' is not a valid key: \(error)")

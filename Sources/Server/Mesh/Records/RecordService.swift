@@ -82,7 +82,7 @@ public struct RecordService: Sendable {
         return try await writer.submit(prepared)
     }
 
-    /// Every increment needs an idempotency key. A retry must bring that of its first attempt.
+    /// Generates the idempotency key that an increment needs. A retry must supply its original key.
     private static func identify(
         _ writes: [MeshWrite], _ options: MeshWriteOptions
     ) -> MeshWriteOptions {

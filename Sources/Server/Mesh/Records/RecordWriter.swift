@@ -154,7 +154,7 @@ package struct RecordWriter: Sendable {
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
-        // The coordinator makes a refusal final for the request's other attempts.
+        // Go through the coordinator, so that a refusal also binds other attempts of this request.
         return try await receipts(of: trial) {
             writes.write(trial, within: write.requirement.wait, reply: $0)
         }.isEmpty
@@ -162,7 +162,7 @@ package struct RecordWriter: Sendable {
 
     /// Throws what `submit` would throw now, and leaves no trace.
     ///
-    /// It bypasses the coordinator, which would move counter rights and store fences.
+    /// It bypasses the coordinator, which would transfer counter rights and record a refusal.
     package func dryRun(_ write: PreparedWrite) async throws(MeshError) {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
@@ -247,7 +247,6 @@ package struct RecordWriter: Sendable {
         return WriteRequest.Part(scope: scope, writes: [])
     }
 
-    /// Authorizes a write.
     private func add(_ write: Write, to part: inout WriteRequest.Part, _ access: Access) throws {
         var write = write
         let namespace = part.scope.namespace
@@ -257,7 +256,7 @@ package struct RecordWriter: Sendable {
             guard case .put = write.effect else {
                 throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
             }
-            // A log refuses a taken key by itself, with the same error for every client.
+            // An add-only token may not overwrite a key. A log namespace enforces that by itself.
             if try ScopeResolver(store: store).policy(of: namespace).merge != .log {
                 write.condition = .both(write.condition, .holdsNone)
             }

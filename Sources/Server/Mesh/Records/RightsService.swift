@@ -40,8 +40,8 @@ public struct RightsService: Sendable {
     @discardableResult
     public func release(_ server: String) async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {
-            // This server reclaims its own rights. Otherwise two servers that died in turn would
-            // both be released, and nobody could use their shares.
+            // Also cancel any earlier release of this server's own rights. Otherwise two servers
+            // that died in turn would both be released, and nobody could use their shares.
             let request: WriteRequest = try store.rights.request(
                 releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
             _ = try await writer.write(request)
@@ -109,7 +109,7 @@ public struct RightsService: Sendable {
         try store.certificates.latest(of: node).map(Self.name) ?? node.description
     }
 
-    /// The directory does not list a server that never had a neighbour.
+    /// The site's current servers. The directory is empty if this one never had a neighbour.
     private func members(in directory: RightsDirectory) -> [RightsDirectory.Server] {
         let all: [RightsDirectory.Server] = directory.servers(of: store.site)
         return all.isEmpty ? [.init(store.author.node, .alive)] : all.filter { $0.state != .former }

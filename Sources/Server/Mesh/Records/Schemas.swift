@@ -92,14 +92,13 @@ package struct Schemas: Sendable {
     }
 }
 
-/// Parsed schemas, one for each namespace that has one.
 final class SchemaCache: Sendable {
     private let parsed = Mutex<[String: (version: String, schema: ValueSchema?)]>([:])
 
     func schema(of namespace: String, in state: KeyState) -> ValueSchema? {
         parsed.withLock { parsed in
             if let known = parsed[namespace], known.version == state.etag { return known.schema }
-            // A newer release may use keywords that this one cannot parse. Writes must go on.
+            // A schema with keywords of a newer version is ignored, so that writes continue.
             let schema = state.value.flatMap { try? ValueSchema(stored: $0.record.body) }
             parsed[namespace] = (state.etag, schema)
             return schema

@@ -50,8 +50,8 @@ struct ScopeResolver {
                 refusal = refusal ?? error
             }
         }
-        // A request can name thousands of sites. Of those that no grant mentions, one inside the
-        // served range and one outside it stand for all.
+        // A request can name thousands of sites, so only a sample is checked: each site with its
+        // own grant, one other site inside this shard's range, and one outside it.
         let ticket: Ticket = store.fleet.certificate.ticket
         let granted: [Audience] = ticket.grants.compactMap(\.audience)
         var sample: [String] = sites.filter { granted.contains(.site($0)) }

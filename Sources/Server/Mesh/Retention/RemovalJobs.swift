@@ -58,7 +58,7 @@ struct RemovalJobs: Sendable {
         let snapshot: NodeSnapshot = await engine.snapshot()
         // A node that stops has an empty snapshot.
         guard let reading = snapshot.clock else { return }
-        // The servers of one site may share a wrong time, as after a power cut.
+        // Only the centre can confirm the time: after a power cut, a whole site may be wrong.
         let isTrusted = reading.isCheckedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
             isTrusted && reading.status == .confirmed ? (reading.wall, reading.at) : nil
@@ -111,7 +111,7 @@ struct RemovalJobs: Sendable {
         }
     }
 
-    /// Lets the index read removals before the feed forgets them. If it misses any, it is rebuilt.
+    /// Updates the query index before the feed drops its removal entries, which avoids a rebuild.
     private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
 
     private func log(_ code: LogCode, _ message: Logger.Message, for error: any Error) {

@@ -5,7 +5,7 @@ internal import Glibc
 /// Notices that the process has run out of file descriptors. Its open links keep working then, so
 /// nothing else shows that it turns every new client away.
 struct DescriptorWatch {
-    /// A single failure may be a burst of connections.
+    /// A shortage needs this many failed probes, because one may be due to a burst of connections.
     private static let failuresMax: Int = 3
 
     private var failures: Int = 0

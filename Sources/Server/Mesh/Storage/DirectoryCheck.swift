@@ -40,7 +40,8 @@ package enum DirectoryCheck {
         }
     }
 
-    /// Tries a write, because permissions say little about root. A server starts on a full disk.
+    /// Returns the `errno` of a trial write, because permissions say little about the root user. A
+    /// full disk is no error here, because a server can start on one.
     private static func writeError(in directory: String) -> CInt? {
         var name: [CChar] = Array((directory + "/.check-XXXXXX").utf8CString)
         guard mkdtemp(&name) != nil else {

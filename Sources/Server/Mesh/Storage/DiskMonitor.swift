@@ -9,7 +9,8 @@ internal import MeshMembership
 internal import MeshStore
 internal import Synchronization
 
-/// Runs the probes that `DiskWatch` asks for, and passes its verdict to the store, the waiting
+/// Detects a stalled, read-only or full disk, and a lack of file descriptors. It runs the probes
+/// that the state machine `DiskWatch` asks for, and passes the verdict to the store, the waiting
 /// requests, the engine and the log. Only the probes touch the disk, on their own thread.
 final class DiskMonitor: Sendable {
     private struct State {
@@ -42,7 +43,7 @@ final class DiskMonitor: Sendable {
         var needsRestart: Bool = false
     }
 
-    /// More than the requests that `DiskWaiters` admits and the background tasks together.
+    /// Extra threads during a stall, enough for all admitted requests and background tasks.
     private static let spareReaders: Int = 32
 
     let waiters = DiskWaiters()
@@ -73,7 +74,6 @@ final class DiskMonitor: Sendable {
 
     var lacksDescriptors: Bool { state.withLock { $0.descriptors.isExhausted } }
 
-    /// Tells the engine the latest measurement of free space.
     func report(space: ServerReport.Disk?) {
         state.withLock { state in
             state.space = space

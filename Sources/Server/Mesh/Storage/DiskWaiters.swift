@@ -16,10 +16,9 @@ package final class DiskWaiters: Sendable {
         fileprivate var timeout: Duration { self == .data ? .seconds(2) : .seconds(4) }
     }
 
-    /// Identifies a request between `enter` and `leave`.
     package struct Ticket: Hashable, Sendable {
         fileprivate let number: UInt64
-        /// The limit that it counts towards, if it began during a stall.
+        /// The kind whose `attemptLimit` the request uses; nil unless it began during a stall.
         fileprivate let attempt: Kind?
     }
 
@@ -66,7 +65,6 @@ package final class DiskWaiters: Sendable {
         }
     }
 
-    /// Whether a request still needs its answer.
     package func isWaiting(_ ticket: Ticket) -> Bool {
         state.withLock { $0.waiters[ticket] != nil }
     }

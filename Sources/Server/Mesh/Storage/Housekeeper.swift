@@ -8,7 +8,7 @@ internal import MeshStore
 /// Measures the disk, scrubs the stored records, and frees memory after a busy period.
 struct Housekeeper: Sendable {
     private static let interval: Duration = .seconds(10)
-    /// This allows a gigabyte in an hour.
+    /// At this rate, the scrub (a check for corruption) reads a gigabyte in an hour.
     private static let scrubBytesPerInterval: Int = 3_000_000
     /// Each commit costs a signature check, and an idle server should stay idle. A million commits
     /// of one record each take two days.

@@ -5,8 +5,8 @@ internal import MeshEngine
 internal import MeshStore
 internal import MeshTransport
 
-/// Stops a node from acting while its database is unavailable, and restarts it if it has lost its
-/// lease. It never waits for the database.
+/// Watches the lease that gives this process, and not a standby, the use of a database server. It
+/// closes all links while the lease is in doubt, and restarts the node once it is lost.
 struct LeaseMonitor {
     private static let interval = Duration.milliseconds(250)
 
@@ -17,9 +17,9 @@ struct LeaseMonitor {
     let lifecycle: Lifecycle
     let logger: Logger
 
-    /// Runs until the task is cancelled or a restart is requested.
+    /// Runs until it is cancelled or requests a restart. It never waits for the database.
     func run() async {
-        // The start tolerates some failed reads, which a new process can repeat.
+        // Startup continues after some failed reads, so the node restarts to repeat them.
         if lease.failureCount > 0 { return restart("the database failed during the start") }
         var wasAvailable = true
         while (try? await Task.sleep(for: Self.interval)) != nil {

@@ -19,7 +19,7 @@ final class SpoolSpace: Sendable {
         (self.bytesMax, self.reserve) = (bytesMax, reserve)
     }
 
-    /// The files never take more than half of the free space, which records need more.
+    /// Reserves space. All files together get at most half of the free space, to spare the records.
     func claim(_ count: Int) throws(MeshError) {
         var disk = statvfs()
         let free =
@@ -32,7 +32,6 @@ final class SpoolSpace: Sendable {
         guard isGranted else { throw refusal }
     }
 
-    /// Describes `errno`.
     fileprivate func failure() -> MeshError {
         let reason = String(cString: strerror(errno))
         return MeshError(.diskFull, "cannot buffer \(subject) in the data directory: \(reason)")

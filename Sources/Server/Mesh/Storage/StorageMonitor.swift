@@ -10,8 +10,9 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Watches a running node's storage: restarts the node on corruption, checkpoints when it is
-/// quiet, and reports the outcome of a rebuild.
+/// Maintains a running node's storage, and restarts the node to rebuild a corrupt database. After a
+/// rebuild it waits until peers have resent the missing records (the refill), and logs what stays
+/// lost. It also logs retried writes that arrived too late to be deduplicated.
 struct StorageMonitor {
     private static let interval = Duration.seconds(1)
     /// How often a reported loss is recounted, in case another peer has returned records.
@@ -46,7 +47,6 @@ struct StorageMonitor {
         }
     }
 
-    /// Runs until the task is cancelled.
     func run(on scheduler: some JobScheduler) async {
         var transactions = store.writtenCount
         var nextRecount = ContinuousClock.now
@@ -69,7 +69,7 @@ struct StorageMonitor {
                 if losses != nil { nextRecount = .now + Self.recountInterval }
                 for loss in losses ?? [] { logger.log(.writesLost, "After the rebuild, \(loss)") }
             }
-            // Corruption has its own report.
+            // An error that corruption has caused is logged elsewhere.
             if storage.corruption == nil { try upkeep.get() }
         } onFailure: {
             logger.log(.housekeepingFailed, "Database housekeeping failed: \($0)")
@@ -109,7 +109,7 @@ struct StorageMonitor {
         return true
     }
 
-    /// Whether a server of this site, or else every linked server, holds nothing more.
+    /// Whether this node is in sync with a server of its site, or else with all linked servers.
     private func hasCaughtUp() async -> Bool {
         let snapshot = await engine.snapshot()
         if snapshot.peers.isEmpty {

@@ -9,7 +9,6 @@ package enum Access: Sendable, Equatable {
     case admin
     /// A program on this host, or the one that embeds the node. It may use all records.
     case local
-    /// An application with a token.
     case token(AppToken)
     case anonymous
 

@@ -27,7 +27,6 @@ extension AppToken {
 
     var canWrite: Bool { grants.contains { $0.right != .read } }
 
-    /// The token's grants, with those that an operator grant implies.
     var effectiveGrants: [AppGrant] {
         operatorRight == nil ? grants : grants + OperatorGrant.implied
     }

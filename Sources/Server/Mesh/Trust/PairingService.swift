@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
-/// Exchanges single-use codes for read-only sessions. Every method may read the database.
+/// Pairs a device, such as a phone, with the console: a URL (link) carries a single-use code, which
+/// the device exchanges for a read-only session token. Every method may read the database.
 ///
 /// A code exists only in this server's memory, because replicas could each accept it once.
 package final class PairingService: Sendable {

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 
-/// The pairing links that have not been used yet, by the hash of their code.
+/// The unused pairing links (one-time URLs that sign a device in), by the hash of their code.
 ///
 /// All times are uptimes, so a step of the wall clock neither ends nor extends a link.
 struct PendingLinks: Sendable {

@@ -4,20 +4,21 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 
-/// The name, grants and expiry of a session, which never exceed those of the pairing client.
+/// The name, grants and expiry of the read-only session that an operator gives a paired device.
+/// They never exceed those of the operator's own token.
 struct SessionTerms: Sendable {
     private static let defaultDays: Int = 30
     private static let daysMax: Int = 365
-    /// A session that cannot be stored is soon lost, and must not keep its slot for weeks.
+    /// The lifetime of a session that the browser may not store, and will therefore soon lose.
     private static let transientMilliseconds: UInt64 = 12 * 3_600_000
     private static let labelBytesMax: Int = 48
     private static let adminGrants: [String] = ["_operator:r", "*:r", "_sql:r"]
 
     let name: String
-    /// The last one is the `SessionMark`.
+    /// The last grant allows nothing, and only marks the token as a session (`SessionMark`).
     let grants: [AppGrant]
     let expires: UInt64
-    /// Nil for the admin socket.
+    /// The token that pairs the device; nil for the admin socket.
     let parent: AppToken?
 
     /// - Parameters:
@@ -66,7 +67,7 @@ struct SessionTerms: Sendable {
             throw MeshError(.badToken, "'\(text)' is not a read grant, such as orders:r")
         }
         guard let parent else { return grant }
-        // A longer prefix narrows a grant of records, but names a different statement.
+        // For a saved SQL statement the prefix is its name, so a longer one is no narrower grant.
         let isCovered: Bool =
             if grant.namespace == NamespacePolicy.statementNamespace {
                 SQLStatements.mayRun(String(decoding: grant.prefix, as: UTF8.self), .token(parent))

@@ -19,7 +19,7 @@ struct SiteTokens {
         let revoked: [Digest: String]
         /// When each token was issued, by its key, in milliseconds since 1970.
         let issued: [String: UInt64]
-        /// It includes expired and revoked tokens.
+        /// The number of token records, including those of expired and revoked tokens.
         let recordCount: Int
         /// Authors whose certificate covers this server's grants. Certificates only accumulate.
         let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
@@ -148,7 +148,7 @@ struct SiteTokens {
         if cached.trustedAuthors.withLock({ $0.contains(author) }) { return true }
         let certificates = try store.certificates.all(of: author)
         let isCovered = certificates.contains {
-            // Partitions serve each other's requests anyway.
+            // Any shard of the centre is trusted, because shards serve each other's requests.
             $0.ticket.hasGrants(of: own.ticket)
                 || (own.ticket.isCentral && $0.ticket.partition != nil)
         }
@@ -202,7 +202,7 @@ struct SiteTokens {
         let tokens: [AppToken] = try all(of: site).map { $0.token }
         let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
-        // Older servers do not know that a session depends on its parent.
+        // Revoke the sessions explicitly, because older servers do not end them with their parent.
         let keys: [String?] = found.map { $0.key }
         let sessions: [AppToken] = tokens.filter {
             $0.isValid(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)

@@ -7,7 +7,7 @@ internal import MeshHealth
 internal import MeshStore
 internal import MeshTrust
 
-/// The TLS certificates of the sites that this server holds.
+/// Lists the TLS certificates that the sites' servers have published, for renewal at the centre.
 package struct TLSDirectory: Sendable {
     let surveyor: FleetSurveyor
     let writer: StoreWriter
@@ -16,7 +16,6 @@ package struct TLSDirectory: Sendable {
     /// Seconds since 1970, by the clock that this server's peers agree on.
     package var now: Int64 { Int64(store.milliseconds / 1000) }
 
-    /// The records of this server's site.
     package var own: TLSRecords { TLSRecords(writer: writer, site: store.site) }
 
     package func records(of site: String?) throws -> TLSRecords {

@@ -20,7 +20,7 @@ package struct TLSRecords: Sendable {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
     }
 
-    /// What a server has published itself. Its neighbours can write to the same key.
+    /// A server's certificates. Versions that other servers wrote to its key are ignored.
     func certificates(of node: NodeID) throws -> [UInt8]? {
         try versions(of: Self.key(of: node)).first { $0.dot.author.node == node }?.record.body
     }
@@ -43,7 +43,6 @@ package struct TLSRecords: Sendable {
         try versions(of: Self.key(ofRenewal: fingerprint)).map(\.record.body)
     }
 
-    /// Replaces the renewals of the certificate with this fingerprint.
     package func setRenewal(_ body: [UInt8], of fingerprint: [UInt8]) async throws {
         try await write(body, to: Self.key(ofRenewal: fingerprint))
     }

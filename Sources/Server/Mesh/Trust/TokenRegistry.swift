@@ -37,7 +37,6 @@ package struct TokenRegistry: Sendable {
         try SiteTokens(store: store).refusal(of: secret)
     }
 
-    /// The seconds until a token expires; nil if it never does.
     package func remainingSeconds(of token: AppToken) -> UInt64? {
         token.expires == 0 ? nil : (token.expires - min(token.expires, store.milliseconds)) / 1000
     }
