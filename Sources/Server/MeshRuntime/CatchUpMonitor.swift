@@ -17,9 +17,9 @@ package protocol CatchUpMarker: Sendable {
 
 /// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
 ///
-/// Until then, an absent record may only be missing, and the server may already have spent the
-/// rights to bounded counters that it seems to hold. A marker file and a `CopyNote` persist these
-/// two states across restarts.
+/// Until then, a key that looks absent may exist at a peer. The server may also have spent rights
+/// to decrement bounded counters that it still seems to have, so it must not use them. A marker
+/// file persists the first condition across restarts, and a `CopyNote` the second.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
@@ -64,7 +64,8 @@ final class CatchUpMonitor: Sendable {
         scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
     }
 
-    /// An unreadable note counts as absent, so that a failing file alone does not stop sales.
+    /// Blocks the use of counter rights if the database may lack decrements. An unreadable note
+    /// counts as absent, so that a failing file alone does not stop sales.
     private func withholdRights() throws {
         var stored: [UInt8]?
         defer { if note.mayLackSales(stored: stored) { store.rights.apply(.unconfirmed) } }
@@ -72,7 +73,7 @@ final class CatchUpMonitor: Sendable {
         savedNote.withLock { [stored] in $0 = stored }
     }
 
-    /// The initialiser cannot report its failure, because the store has no observers yet.
+    /// Reports a saved error. The initialiser cannot do so, as the store has no observers yet.
     func reportLastFailure() {
         guard let error = lastFailure.withLock({ $0 }) else { return }
         store.report(operation: "track the database's catch-up with peers", error: error)
@@ -110,7 +111,7 @@ final class CatchUpMonitor: Sendable {
 
     private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
         if try isOnlyHolder(of: NamespacePolicy.scope) { return true }
-        // A neighbour that was in sync may have been new as well.
+        // A synced neighbour may be new too, so unconfirmed scopes need a sync with the centre.
         return peers.areEnough && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
     }
 
@@ -171,7 +172,7 @@ final class CatchUpMonitor: Sendable {
 
 /// The linked servers that were seen to hold nothing more than this one.
 package struct SyncedPeers: Sendable {
-    /// Whether they include a server of this site, or else every linked server.
+    /// True if a server of this site is in sync, or if every linked server is.
     package let areEnough: Bool
     let includeCentre: Bool
 

@@ -13,7 +13,6 @@ package import MeshStore
 package struct ErasureJob: Sendable {
     package typealias Batch = [(scope: Scope, erasures: ErasureSet)]
 
-    /// What the job needs from its host.
     package enum Step: Sendable {
         /// Wait this long, so that connected change-feed consumers receive the erased keys.
         case awaitConsumers(Duration)
@@ -48,7 +47,7 @@ package struct ErasureJob: Sendable {
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    /// The goal that lacks only its receipts, and the number of runs that had to withhold them.
+    /// Set while the data is erased but the receipts are withheld. It counts the runs so far.
     private var withheld: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
     private var reached: Goal?
@@ -97,7 +96,7 @@ package struct ErasureJob: Sendable {
             running = (goal, .confirm(batch))
             return .scrubFiles(batch)
         case .confirm(let batch):
-            // This is stored in the database, so a backup with the erased bytes is unconfirmed too.
+            // The database stores the confirmation, so a restored backup repeats the erasure.
             for (scope, erasures) in batch { try eraser.confirm(erasures, of: scope) }
             running = (goal, .publishReceipts)
             return .announce(batch.map(\.scope))
@@ -132,7 +131,7 @@ package struct ErasureJob: Sendable {
         ErasureReceipts(of: store.fleet.certificate, in: store)
     }
 
-    /// After a restore, peers return a receipt that is not true of the restored files.
+    /// Withdraws a receipt from before a restore, because the restored files have the data again.
     private func withdrawReceipt(for scope: Scope, ifItConfirms erasures: ErasureSet) throws {
         let confirmed = try receipts.receipt(for: scope)?.confirmed(among: erasures.ids)
         guard confirmed?.count == erasures.ids.count else { return }
@@ -141,7 +140,7 @@ package struct ErasureJob: Sendable {
 
     private func dueReceipts(_ outcome: ErasureReceipt.Outcome) throws -> [(Scope, ErasureReceipt)]
     {
-        // In this order, an erasure that arrives in between makes its scope pending.
+        // Read `all` first. An erasure that arrives in between then marks its scope as pending.
         let all: [Scope: ErasureSet] = store.purging.erasures
         let pending = Set(try Eraser(writer).pending().map(\.scope))
         var due: [(Scope, ErasureReceipt)] = []

@@ -9,7 +9,8 @@ package import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-/// The records in which one server confirms its erasures. Its methods block on the disk.
+/// Reads and writes the records in which one server confirms that it has destroyed the data that an
+/// operator ordered it to erase. Its methods block on the disk.
 package struct ErasureReceipts {
     /// The scope that holds the receipts.
     package let home: Scope

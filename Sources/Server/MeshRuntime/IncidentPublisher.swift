@@ -21,7 +21,7 @@ final class IncidentPublisher: Sendable {
     }
 
     private static let interval: Duration = .seconds(2)
-    /// Within this time, the peers' reports show whether records of a scope are still to come.
+    /// An oversold counter is reported only after this delay, as its stock may still be in transit.
     private static let settlingTime: Duration = .seconds(15)
     private static let operation: String = "record an incident"
 
@@ -83,8 +83,8 @@ final class IncidentPublisher: Sendable {
         }
     }
 
-    /// Reports the servers that took a counter below its floor. Only those of this site are
-    /// checked, because only a server's own site surely has the additions that covered its sales.
+    /// Reports the servers that took a counter below its floor. It checks only this site's servers,
+    /// because the increments that covered another site's sales may not have arrived here.
     private func checkFloor(of counter: KeyName) throws {
         let live: [HeldVersion] = try store.read { try $0.versions(of: counter).map(\.held) }
         for dot in FloorBreach.oversellers(among: live)

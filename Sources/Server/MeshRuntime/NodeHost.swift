@@ -7,7 +7,6 @@ package import MeshReplication
 
 /// The clock and the threads of a host. Its methods may be called from any thread, and never block.
 package protocol RuntimeScheduler: Sendable {
-    /// Cancels a timer.
     typealias Cancellation = @Sendable () -> Void
 
     /// The monotonic time.
@@ -72,7 +71,6 @@ package enum DirectoryChange: Sendable {
     case fleet(FleetReceipt, SeedSelection)
 }
 
-/// What the runtime reports to its host.
 package enum RuntimeEvent: Sendable {
     /// A line for the log, and the link that it concerns.
     case notice(Notice, LinkID?)

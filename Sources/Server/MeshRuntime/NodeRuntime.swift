@@ -97,8 +97,6 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    /// Creates the engine.
-    ///
     /// - Parameter random: the source of the seeds for the protocols' random choices.
     package func makeDriver(_ settings: Settings, random: () -> UInt64) -> EngineDriver {
         let (identity, now) = (store.reader.identity, scheduler.now)

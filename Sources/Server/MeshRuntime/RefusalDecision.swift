@@ -25,7 +25,7 @@ enum RefusalDecision {
         case .floor: reason = .floor
         case .preconditionFailed: reason = .precondition
         case .exists: reason = .exists
-        // The round that left this fence may have failed at another server.
+        // This server has a fence already, but another may have failed to store it, so ask again.
         case .fenced(let stored): (reason, needsFence) = (stored, true)
         default:
             self = .respond(error)

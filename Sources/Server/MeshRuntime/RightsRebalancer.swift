@@ -75,7 +75,7 @@ final class RightsRebalancer: Sendable {
         }
     }
 
-    /// The latest sites go first, so that a new one does not wait for a scan of the whole fleet.
+    /// Queues the due sites' scans ahead of older ones, so a new site never waits for the fleet's.
     private func planScans(now: Instant) throws {
         let due: [String: Instant] = state.withLock { $0.due.filter { $0.value <= now } }
         if due.isEmpty { return }
@@ -100,7 +100,7 @@ final class RightsRebalancer: Sendable {
         guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
             !directory.isAwaitingLastSales, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }
-        // An incomplete scope may show rights that this server has spent, so the others go first.
+        // Move an incomplete scope to the back, because it may show rights that were spent.
         guard !store.accessScopes.missing.mayAffect(scan.scope),
             !directory.isCatchingUp(on: scan.scope)
         else {

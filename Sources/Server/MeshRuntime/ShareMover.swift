@@ -10,7 +10,7 @@ internal import Synchronization
 /// Records the handover of a share, which is all of one server's rights to decrement bounded
 /// counters. `RightsHandover` decides the moves. A graceful shutdown waits for them.
 final class ShareMover: Sendable {
-    /// A server with more counters is assumed to have rights, since looking would delay its stop.
+    /// A shutdown examines this many counters. If there are more, it assumes that it has rights.
     private static let examinedMax: Int = 500
     private static let operation: String = "hand over counter rights"
 

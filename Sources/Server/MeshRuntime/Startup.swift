@@ -46,7 +46,7 @@ struct Startup {
         return inputs + suspendRights()
     }
 
-    /// A neighbour may have claimed this server's counter rights while it was off.
+    /// Suspends this server's counter rights, as a neighbour may have claimed them during downtime.
     private func suspendRights() -> [Input] {
         store.attempt("read the releases of counter rights", store.rights.load)
         store.attempt("read the inherited counter rights", store.rights.loadInherited)
@@ -60,8 +60,8 @@ struct Startup {
         return [.rightsChanged(.starting(true))]
     }
 
-    /// This site's logs with what the centre had confirmed before the start. The unsent records
-    /// are counted from the logs themselves, so a crash cannot hide any.
+    /// Returns this site's logs, each with the position that the centre has acknowledged. Unsent
+    /// records are counted from the logs themselves, so a crash cannot hide any.
     private func storedDelivery() throws -> [StoredDelivery] {
         let ticket: Ticket = store.identity.certificate.ticket
         guard !ticket.isCentral else { return [] }
@@ -85,8 +85,8 @@ struct Startup {
 }
 
 extension KnownNode {
-    /// Every server whose certificate is stored. Of two that used one ticket, the one that was
-    /// seen first comes first, because the engine links with that one.
+    /// Returns every server whose certificate is stored. If two used the same enrolment ticket, the
+    /// one seen first is listed first, because the engine links only with that one.
     package static func all(in store: StoreReader) throws -> [KnownNode] {
         let addresses = store.attempt("load the peers' addresses", store.peers.addresses) ?? [:]
         let departures = store.attempt("load the peers' departures", store.peers.departures) ?? [:]

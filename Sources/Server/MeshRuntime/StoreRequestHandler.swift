@@ -114,7 +114,7 @@ package struct StoreRequestHandler {
     }
 
     private func recordCounts() throws -> StoreCounts {
-        // Certificates that found no disk space are retried at the pace of this request.
+        // This request is periodic, so it also retries the certificates that a full disk refused.
         store.certificates.addDeferred()
         var counts = StoreCounts()
         counts.records = try store.knownCounts()

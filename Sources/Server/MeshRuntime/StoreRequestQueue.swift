@@ -13,8 +13,8 @@ internal import Synchronization
 /// Links take turns, so a neighbour's commits do not wait behind another's flood. Commits that wait
 /// together share a transaction, and are verified while the previous one is being written.
 ///
-/// Each link's credit window bounds the queue. Links come and go while a stalled disk blocks it, so
-/// fixed limits apply then.
+/// Normally each link's flow control bounds the queue. While the disk is stalled, new links could
+/// add work without end, so fixed limits apply.
 final class StoreRequestQueue: Sendable {
     private struct Ingest {
         let link: LinkID
@@ -140,8 +140,8 @@ final class StoreRequestQueue: Sendable {
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
                 let current: [Ingest] = verified(ingests)
-                // These still count as queued. The transaction's completion therefore continues on
-                // the serial queue, after they have been put back.
+                // Verify the next batch while this one is written. It stays in `count`, so the
+                // completion handler resumes on the serial queue, after the batch is put back.
                 let following: [Ingest] = state.withLock { $0.takeIngests() }
                 submit(current)
                 if following.isEmpty { return }

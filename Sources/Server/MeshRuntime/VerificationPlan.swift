@@ -15,7 +15,7 @@ struct VerificationPlan {
     mutating func start(of message: CommitsMessage) -> UInt64 {
         guard message.isRun else { return 0 }
         let frontier: UInt64 = frontiers[message.log] ?? message.after
-        // Of a message that follows a gap, the store keeps only the last header.
+        // After a gap the store keeps only the message's last header, so verify only that.
         guard message.after <= frontier else { return message.through - 1 }
         frontiers[message.log] = max(frontier, message.through)
         return frontier

@@ -16,7 +16,7 @@ internal import Synchronization
 package final class WriteCoordinator: Sendable {
     package typealias Reply = @Sendable (Result<[Receipt], StoreError>) -> Void
 
-    /// The engine's timeout starts just after the timer, which would otherwise fire too early.
+    /// Added to a timer, so that it fires after the engine's timeout, which starts slightly later.
     private static let timerMargin: Duration = .milliseconds(5)
     /// A fence needs a disk write at each neighbour, however little of the client's wait is left.
     private static let fenceTimeoutMin: Duration = .milliseconds(500)
@@ -82,8 +82,8 @@ package final class WriteCoordinator: Sendable {
         AckTracker.Status(holders: [store.identity.certificate.node], isMet: false)
     }
 
-    /// A neighbour may transfer fewer rights than a write needs, so it asks until the deadline.
-    /// A failed search is followed by one more try, because the counter may be sold out by then.
+    /// Replies, or asks neighbours for missing counter rights and retries until the deadline. It
+    /// retries once even after a failed search, to learn whether the counter has sold out.
     private func handleResult(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
         maySeek: Bool, reply: @escaping Reply

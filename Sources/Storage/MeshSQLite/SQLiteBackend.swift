@@ -7,10 +7,8 @@ internal import MeshTrust
 
 /// Stores a node's records in SQLite files in its data directory.
 package struct SQLiteBackend: StorageBackend {
-    /// The backend has no settings.
     package init() {}
 
-    /// Throws if the directory holds a database of an unsupported schema version.
     package func checkSchema(in directory: DataDirectory) throws {
         try directory.checkDatabase()
         if try directory.remoteStore.number() != nil {

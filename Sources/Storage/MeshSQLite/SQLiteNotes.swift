@@ -10,7 +10,6 @@ package final class SQLiteNotes: NoteStore {
     /// Why a corrupt file could not be replaced.
     let replacementFailure: StoreError?
 
-    /// Opens or creates the file on the host's disk.
     package convenience init(path: String) throws(StoreError) {
         try self.init(path: path, on: LocalDisk())
     }
@@ -31,7 +30,6 @@ package final class SQLiteNotes: NoteStore {
         replacementFailure = nil
     }
 
-    /// A nil value deletes the note.
     package func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
         guard let value else { return try update(kind, removing: [name], putting: []) }
         try put(kind, [(name, value)])
@@ -61,7 +59,6 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// Leaves an existing note of that name unchanged.
     package func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
         try withPool { pool in
             try pool.write { db in
@@ -84,7 +81,6 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    /// The notes of a kind whose names start with `prefix`.
     package func all(
         _ kind: NoteKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {

@@ -100,6 +100,7 @@ struct StreamReader {
         var examined = 0
         for candidate in stored {
             let commit = try load(candidate, keeping: nil)
+            // Sizes are estimated with 256 bytes of overhead per commit and 4 per record.
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
             examined += 1
@@ -197,8 +198,8 @@ struct StreamReader {
         return chunk
     }
 
-    /// The headers that show an author that its commit has lost a fork: the log's ends and the
-    /// winners. It may have dropped a log without live records, and anti-entropy skips those.
+    /// Returns the log's first and last headers and those that beat `loser` in a fork. This is only
+    /// for a log without live records, which its author may have dropped and anti-entropy skips.
     private func forkProof(before loser: CommitsMessage) throws -> [CommitsMessage] {
         let log = loser.log
         guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
@@ -252,8 +253,8 @@ struct StreamReader {
         var proofs: [CommitsMessage] = []
         var seen: Set<LogName> = []
         var authorsWithEvidence: [Scope: Set<Author>] = [:]
-        // Lineage summaries have no dependencies, and prepending their own evidence would cause an
-        // endless exchange.
+        // Skip summaries, the commits that list where a node's earlier logs end. They have no
+        // dependencies, and prepending their own evidence would cause an endless exchange.
         for message in chunk.messages where !message.author.generation.isSummary {
             let scope = message.scope
             if authorsWithEvidence[scope] == nil {
@@ -262,8 +263,7 @@ struct StreamReader {
             }
             guard let authors = authorsWithEvidence[scope], !authors.isEmpty else { continue }
             let referenced = dependencies(of: message)
-            // Proof that a node's summary has forked frees the peer from waiting for that node's
-            // logs.
+            // If a node's summary has forked, the proof lets the peer stop waiting for its logs.
             for summary in authors.filter(\.generation.isSummary).sorted()
             where referenced.contains(where: { $0.author.node == summary.node }) {
                 let log = LogName(scope: scope, author: summary)

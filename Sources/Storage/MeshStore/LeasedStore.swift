@@ -19,7 +19,6 @@ package protocol LeasedStore: Sendable {
     func haveStandbysErased() throws -> Bool
 }
 
-/// How many standbys a leased store has, and how many it should have.
 package struct StandbyCount: Equatable, Sendable {
     package let running: Int
     package let expected: Int
@@ -39,7 +38,6 @@ package enum Availability: Equatable, Sendable {
     /// The process must restart: its memory no longer matches the database.
     case lost(String)
 
-    /// The error with which writes fail.
     package var error: StoreError? {
         switch self {
         case .available: nil

@@ -5,7 +5,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// The in-memory state that each transaction passes to the next, and the corrected clock.
+/// Holds the in-memory state that each transaction passes to the next, and the corrected clock. It
+/// also detects that the database or its virtual machine was restored from a snapshot.
 final class ProcessState: Sendable {
     /// How many earlier writer generations of this process are remembered. A generation is a period
     /// in which the node appends to the same logs. It ends if a clone writes to them.
@@ -76,7 +77,7 @@ final class ProcessState: Sendable {
         // IDs of receipt series and rights transfers also derive from these bits. Two copies of a
         // virtual machine must not share them, so none are drawn in advance.
         let bits = random(16)
-        // A machine that is restored twice may draw the same bits twice.
+        // Mix in the time, because a machine that is restored twice may draw the same bits twice.
         let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
         return values.withLock { values in
             if values.isRestored { values.wasRolledBack = true }

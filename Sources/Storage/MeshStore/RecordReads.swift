@@ -244,8 +244,8 @@ extension StoreReader {
     /// The changes after a feed position, in order. It omits the parts of files, so an empty page
     /// can advance the position.
     ///
-    /// - Parameter showsState: selects the scopes for which each key's current state is loaded too,
-    ///   from the same snapshot.
+    /// - Parameter includesState: selects the scopes for which each key's current state is loaded
+    ///   too, from the same snapshot.
     package func changes(
         after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool = { _ in false }
     ) throws -> (changes: [StoredChange], position: FeedPosition) {

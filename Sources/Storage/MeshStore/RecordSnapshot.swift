@@ -22,10 +22,14 @@ package enum FeedEntry: Sendable {
 
 /// A consistent view of a store. Reads omit corrupt rows, and add them to `corruptItems`.
 ///
-/// A record is live until another supersedes it. Each author has one log per scope.
+/// An author is a node in one writer generation, which usually lasts until a reboot. It has one log
+/// of signed commits per scope (a namespace at one site, at a group or everywhere). A record is
+/// live until another supersedes it. A lineage summary is a commit that lists where a node's
+/// earlier logs end, so that logs without live records can be dropped.
 package protocol RecordSnapshot: RecordIndex {
     var mesh: MeshID { get }
 
+    /// Caches the lists of commits that remain valid in the logs of revoked nodes.
     var inventories: InventoryCache { get }
 
     /// Performs a batch of reads for the storage rules.
@@ -40,7 +44,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// Keys of a scope that have live versions, in ascending order from `start`.
     func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) throws -> [[UInt8]]
 
-    /// The same keys, each with its live versions.
+    /// Like `keys(in:from:including:limit:)`, with the live versions of each key.
     func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
@@ -62,7 +66,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// and the summarised logs that have no live records. See also `head(of:)`.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)]
 
-    /// The head of one log, without what its writer generation inherited from earlier ones.
+    /// The head of one log. Its `inherits` field is left empty.
     func head(of log: LogName) throws -> LogHead
 
     /// The live records of a log after a sequence number, ascending.
@@ -85,8 +89,8 @@ package protocol RecordSnapshot: RecordIndex {
     /// `StoreLimits.pageBytes` of values, so only an empty one marks the end.
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry]
 
-    /// The position at which a consumer's cursor resumes. Returns nil if the epoch is unknown, the
-    /// position is past the epoch's end, or the entry at that position has been lost.
+    /// Validates a consumer's cursor. An epoch is the part of the feed that one process wrote.
+    /// Returns nil if the epoch is unknown or ends earlier, or if the cursor's entry was lost.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
 
     /// The commits of a log that end after a sequence number, ascending and without their rows.
@@ -107,7 +111,7 @@ package protocol RecordSnapshot: RecordIndex {
         of log: LogName
     ) throws -> (frontier: UInt64, header: CommitHeader, signature: Signature)?
 
-    /// The commits after a cursor in the scrubber's order, without their rows.
+    /// Pages through all commits, without their rows, for the background integrity check (scrub).
     ///
     /// - Returns: the commits, and the next cursor, which is nil at the end.
     func commits(
@@ -149,13 +153,13 @@ package protocol RecordSnapshot: RecordIndex {
     /// The nodes whose certificates are all signed by retired keys.
     func retiredNodes() throws -> [NodeID]
 
-    /// The certificates that are signed by retired keys.
     func retiredCertificates() throws -> [Certificate]
 
     /// A value of local metadata, which is written in the same transactions as the records.
     func metadata(_ name: String) throws -> [UInt8]?
 
-    /// The position of the last of the oldest `limit` removal entries up to a feed position.
+    /// Pages through the feed's `.removed` entries, so that they can be deleted in batches. Takes
+    /// the first `limit` at or before `position`, and returns the last one's position, if any.
     func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition?
 
     func byteCount() throws -> Int

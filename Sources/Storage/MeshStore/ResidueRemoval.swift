@@ -11,7 +11,6 @@ package protocol ResidueRemoval: Sendable {
     func removeResidue(_ step: ResidueStep) throws -> ResidueStep?
 }
 
-/// The progress of removing residue.
 package enum ResidueStep: Hashable, Sendable {
     case start
     /// The database pages up to this one remain.

@@ -21,14 +21,12 @@ package protocol StandbyStore: Sendable {
     /// Tells the holder that this host's files hold nothing of these erasures.
     func confirm(_ marks: ErasureMarks)
 
-    /// The server's site.
     var site: String { get }
 
     /// Whether the records are encrypted, so that no index may be written to disk.
     func isEncrypted() throws -> Bool
 }
 
-/// The end of a store's feed in one snapshot.
 package struct FeedEnd: Equatable, Sendable {
     package let epoch: [UInt8]
     package let position: FeedPosition
@@ -38,7 +36,8 @@ package struct FeedEnd: Equatable, Sendable {
     }
 }
 
-/// One epoch of a `StandbyStore`, within which the feed only grows.
+/// Lets a standby process read the active server's records, to build its query index. A view lasts
+/// for one epoch of the change feed, within which the feed only grows.
 ///
 /// After a takeover or a restore, reads throw `StoreError.unavailable`. The reader then opens a
 /// new view, and asks it whether its position is still part of the history.

@@ -9,7 +9,6 @@ package protocol StorageBackend: Sendable {
     /// Throws if the stored data has an unsupported schema. Safe beside a running server.
     func checkSchema(in directory: DataDirectory) throws
 
-    /// Opens or creates a node's storage.
     func open(_ request: StorageRequest, notify: (StorageEvent) -> Void) throws -> any NodeStorage
 }
 
@@ -98,7 +97,7 @@ extension NodeStorage {
     /// Only notes in a file of their own are ever replaced.
     package var notesFailure: StoreError? { nil }
 
-    /// Storage that no other host can open has nobody to pass the change to.
+    /// Does nothing by default, because only shared storage has standbys to inform.
     package func identityChanged() {}
 }
 

@@ -30,8 +30,8 @@ package final class Store: Sendable {
     /// - Parameters:
     ///   - random: returns the given number of random bytes.
     ///   - wallMilliseconds: the wall clock, for timestamps.
-    ///   - machine: passes this process's progress to the next one, to detect lost writes.
-    ///   - memory: see `StartDecision`.
+    ///   - markStore: passes this process's progress to the next one, to detect lost writes.
+    ///   - memory: an earlier store's `memory`, to simulate a resumed virtual machine.
     ///   - cipher: the encryption at rest; nil for none.
     ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
@@ -88,8 +88,8 @@ package final class Store: Sendable {
     /// Call this before the first job.
     package func observe(_ observers: StoreObservers) { reader.observers = observers }
 
-    /// Takes a description of the database that a copy would not share. Receipt numbers continue
-    /// only while it stays the same. Call this before the first write.
+    /// Sets a fingerprint that differs between the database and any copy of it. A changed one
+    /// starts a new series of receipt numbers. Call this before the first write.
     package func identifyCopy(as description: String) {
         reader.process.setCopyID(SeriesAllocator.hash(description))
     }

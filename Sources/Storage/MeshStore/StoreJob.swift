@@ -21,8 +21,8 @@ enum StoreJob {
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
     case rewriteUnproven(exceptOf: Set<String>)
 
-    /// Whether a leaving server refuses the job. Its successor would not learn of a transfer after
-    /// the handoff, and would use those rights too.
+    /// Whether a server that is leaving the mesh refuses the job. This includes transfers of
+    /// counter rights: the server that inherits its rights would miss them, and spend them again.
     var isLocalWrite: Bool {
         switch self {
         case .write, .transfer, .rebalanceRights: true

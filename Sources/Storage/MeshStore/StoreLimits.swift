@@ -9,8 +9,8 @@ package enum StoreLimits {
     static let jobsWaiting = 8192
     /// Entries in each in-memory cache of certificates, names or log metadata.
     package static let cacheEntries = 20_000
-    /// Entries for the requests of this server's clients, and as many for its neighbours'. A write
-    /// takes at most two.
+    /// Idempotency entries kept for this server's clients. As many again are kept for its
+    /// neighbours' clients. One write takes at most two.
     package static let idempotencyKeys = 250_000
     /// Sequence numbers that one read for a peer looks up.
     static let dotsPerRead = 4096
@@ -29,7 +29,7 @@ package enum StoreLimits {
     static let checkpointLogsListed = 96
     /// Unread records per log after a consumer's failover. Beyond this it must list them again.
     static let changesResumed = 10_000
-    /// Keys that a list loads at a time, and so the most that it loads beyond its end.
+    /// Keys that a list loads in one read.
     static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
     static let keysPerConflictScan = 20_000

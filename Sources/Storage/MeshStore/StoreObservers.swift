@@ -10,7 +10,6 @@ package struct StoreObservers: Sendable {
     package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
     /// Wraps the step that calls `committed` and completes the jobs of one transaction.
     package var completing: @Sendable (() -> Void) -> Void = { $0() }
-    /// A transaction has changed the store.
     package var changed: @Sendable (FeedUpdate) -> Void = { _ in }
     /// Nodes were revoked, and their invalid records have been removed.
     package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
@@ -18,7 +17,7 @@ package struct StoreObservers: Sendable {
     package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
     /// Corrupt records were removed, and should be fetched from peers.
     package var corruptionFound: @Sendable () -> Void = {}
-    /// The servers whose counter rights are released or handed over have changed.
+    /// The rights to decrement bounded counters were moved, withheld or confirmed.
     package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
     /// The disk failed; no further write will be acknowledged.
     package var failed: @Sendable (StoreError) -> Void = { _ in }

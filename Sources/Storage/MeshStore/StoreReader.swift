@@ -28,7 +28,7 @@ package final class StoreReader: Sendable {
     let process: ProcessState
     let caches: ReadCaches = ReadCaches()
 
-    // The parts below are views that refer to the reader, so it holds their state for them.
+    // The services under "Parts" are stateless views of the reader, so their state is here.
     let certificateCache: CertificateDirectory.Cache
     let fleetCache: FleetChanges.Cache = FleetChanges.Cache()
     let recovery: Mutex<(any RecoveryStatus)?> = Mutex(nil)
@@ -96,7 +96,6 @@ package final class StoreReader: Sendable {
 
     // MARK: Parts
 
-    /// The threads on which tasks read.
     package var readers: ReaderPool { records.readers }
     /// Nil if the files belong to a database server.
     package var pages: (any PageMaintenance)? { records as? any PageMaintenance }

@@ -70,7 +70,7 @@ package final class StoreWriter: Sendable {
         submit(.transfer(request, done))
     }
 
-    /// Rewrites the live records that have lost their proofs, with this server as their author.
+    /// Rewrites, as this server's own, the live records whose signed commit is lost or corrupt.
     ///
     /// - Parameter sites: those with an unreachable server, which may still hold the proofs.
     package func rewriteUnproven(exceptOf sites: Set<String> = []) {
@@ -174,7 +174,7 @@ package final class StoreWriter: Sendable {
         // A reader that sees the new position must not find an older record in a cache.
         reader.caches.invalidate(outcome.touched, policies: outcome.touchesPolicies)
         let update = reader.advance(to: committed.feed, touching: outcome.touched)
-        // This precedes the answers, so that a later process notices a lost acknowledged write.
+        // Save the progress before replying, so that the next process can detect a lost write.
         if committed.hasChanged { reader.process.saveStartMark(at: reader.lastPosition) }
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
         let fleetChanges: FleetState? = reader.fleet.refresh(after: outcome.touched)

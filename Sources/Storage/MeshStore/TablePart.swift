@@ -35,7 +35,6 @@ package struct TablePart: Sendable {
         }
     }
 
-    /// The content of the part's file.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.short(table.utf8)
@@ -51,7 +50,6 @@ package struct TablePart: Sendable {
     /// The name of a part's file. Parts are numbered from 1.
     package static func fileName(_ number: Int) -> String { "\(namePrefix)\(number)" }
 
-    /// Whether an entry of a backup is a part.
     package static func isFileName(_ name: String) -> Bool { name.hasPrefix(namePrefix) }
 
     /// Reads the parts in a folder in order, and throws at the end if any is absent.

@@ -158,7 +158,7 @@ package final class TrustDirectory: Sendable {
         try verifiedRevocations(db).filter(\.isTrusted)
     }
 
-    /// A corrupt row has another hash, so it is verified and left out.
+    /// Omits corrupt rows, which miss the cache and then fail verification.
     private func verifiedRevocations(_ db: some TrustRows) throws -> [Revocation] {
         try db.revocationRows().compactMap { bytes in
             let hash: Digest = Blake2b.hash(bytes)

@@ -2,7 +2,8 @@
 
 internal import Glibc
 
-/// The page that a hypervisor shares with its guest, as laid out in Linux's `vmclock-abi.h`.
+/// Detects that a virtual machine was restored from a snapshot. It reads a page that the hypervisor
+/// shares with its guest, as laid out in Linux's `vmclock-abi.h`.
 package final class VMClock: Sendable {
     private static let byteCount: Int = 112
     private static let flagsOffset: Int = 24

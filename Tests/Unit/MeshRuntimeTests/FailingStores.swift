@@ -26,6 +26,7 @@ final class CallFault: Sendable {
     }
 }
 
+/// Forwards to a real record store, except for the one call that `fault` fails.
 struct FailingRecords: RecordStore {
     let base: any RecordStore
     let fault: CallFault

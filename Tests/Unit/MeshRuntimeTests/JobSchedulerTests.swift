@@ -5,6 +5,8 @@ import MeshRuntime
 import Synchronization
 import Testing
 
+/// Checks when a repeating background job runs and reports failures. The clock is virtual, the
+/// interval is 10 seconds, and the expected values are seconds since the start.
 @Suite struct JobSchedulerTests {
     private enum Fault: Error { case full, busy }
 

@@ -3,6 +3,7 @@
 import MeshRuntime
 import Synchronization
 
+/// An in-memory stand-in for the file that marks a database as not yet caught up with its peers.
 final class MemoryMarker: CatchUpMarker {
     private let content: Mutex<[UInt8]?> = Mutex(nil)
 

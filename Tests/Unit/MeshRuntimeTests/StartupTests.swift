@@ -12,6 +12,8 @@ import MeshTrust
 import Synchronization
 import Testing
 
+/// Starts a node once for each database call of its start-up, and fails that call. The node must
+/// either refuse to start, or report the error and still know which server is revoked.
 @Suite("Start-up") struct StartupTests {
     private struct Outcome {
         var error: (any Error)?

@@ -13,6 +13,8 @@ import Testing
 @testable import MeshEngine
 @testable import MeshRuntime
 
+/// `StoreRequestQueue` verifies a peer's signatures ahead of the writer, and skips commits that it
+/// expects to be duplicates. A wrong guess must never let a forged commit through.
 @Suite("Verifying signatures before the transaction") struct VerificationTests {
     private typealias Result = (ticket: IngestTicket, outcome: IngestOutcome)
 
@@ -29,6 +31,7 @@ import Testing
         try store.reader.certificates.add(peer.identity.certificate)
     }
 
+    /// Builds consecutive commits. The one with the sequence number `forged` has a wrong signature.
     private func chain(of count: UInt64, forging forged: UInt64? = nil) throws -> [Commit] {
         var commits: [Commit] = []
         for sequence in 1...count {
@@ -41,6 +44,7 @@ import Testing
         return commits
     }
 
+    /// Queues one message for each list of commits, and runs the queue until it is empty.
     private func ingest(_ runs: [[Commit]]) -> [Result] {
         let queue = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
         for run in runs {

@@ -21,6 +21,8 @@ private struct RevocationRows: TrustRows {
     func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) {}
 }
 
+/// An operator's changes to site groups and revocations of servers accumulate for ever. The store
+/// caches them, so that a new one costs the same however many exist. The caches must stay correct.
 @Suite struct `Group changes and revocations` {
     private let mesh: TestMesh
 
@@ -69,7 +71,7 @@ private struct RevocationRows: TrustRows {
         finishStep(atSecond: 0)
         try await add(100..<101, at: store)
         finishStep(atSecond: 1)
-        // This is more than `TouchedKeys` names one by one.
+        // With 70 keys, the transaction reports the whole scope as changed instead of each key.
         try await add(200..<270, at: store)
         finishStep(atSecond: 2)
         try await revoke(1, at: store)

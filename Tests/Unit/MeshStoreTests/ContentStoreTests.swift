@@ -10,6 +10,8 @@ import Testing
 
 @testable import MeshContentStore
 
+/// A content release is a tree of files that servers download in hashed chunks. These tests feed
+/// chunks of the channel "menu" to a store in a temporary directory, and inspect its files.
 @Suite struct `The content store on disk` {
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"
 
@@ -133,6 +135,7 @@ import Testing
         try file.close()
         let store = try DiskContentStore(root: root, reserve: 0)
         let count = Layout(try Manifest(decoding: first.bytes)).chunks.count
+        // Six of the seven stored chunks are intact, and are not downloaded again.
         #expect(try download(store, first) == count - 6)
         try store.finish(first.id)
         try store.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: first.id)

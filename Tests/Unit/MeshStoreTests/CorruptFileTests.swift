@@ -14,6 +14,8 @@ import Testing
 
 private let policies: [String: NamespacePolicy] = ["menu": .menu]
 
+/// Flips bits in a site's SQLite file, whose 41 keys the centre also has. A rebuild and a sync must
+/// restore them all. The tests flip two bits, because the page checksum can correct one.
 @Suite struct `A database file` {
     private let menu = Scope("menu@all")!
     private let mesh: TestMesh

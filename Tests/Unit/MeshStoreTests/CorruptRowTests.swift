@@ -19,6 +19,11 @@ private let policies: [String: NamespacePolicy] = [
 private let menu = Scope("menu@all")!
 private let prices = Scope("prices@site/s1")!
 
+/// Each test corrupts rows with SQL, so that page checksums stay valid and only the store's own
+/// checks can notice. The store must repair itself, locally or by a sync (`reconcile`) with a peer.
+///
+/// In the SQL, `batch` holds commits, `node` and `root` hold Merkle trees, `sum` is a row's
+/// checksum, and `gone` marks a superseded record.
 @Suite struct `Repair of corrupt rows` {
     private let mesh: TestMesh
     private let centre: Store

@@ -12,6 +12,9 @@ import MeshTrust
 internal import Synchronization
 import Testing
 
+/// A server joins the mesh with an enrolment ticket, which creates its key and certificate in its
+/// data directory. That identity must stay private and durable, and must never be replaced
+/// silently.
 @Suite struct `A data directory` {
     private func ticket(_ mesh: TestMesh) -> TicketFile {
         let key = TestMesh.key(5, 5)

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MeshIdentity
 
+/// A new file is durable only once its folder is synced. These tests make that `fsync` fail.
 @Suite struct FolderSyncTests {
     private func write(failingWith code: CInt) throws {
         let path = NSTemporaryDirectory() + "folder-sync-\(UUID())"

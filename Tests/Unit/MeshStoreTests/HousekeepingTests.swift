@@ -9,6 +9,8 @@ import MeshStore
 import MeshTesting
 import Testing
 
+/// Tests the database's periodic upkeep (`maintain`), which vacuums free pages and deletes unused
+/// author rows, and the invalidation of read caches. `mesh.corrupt` runs SQL behind the store.
 @Suite struct HousekeepingTests {
     private static let mebibyte = 1 << 20
 
@@ -64,6 +66,7 @@ import Testing
         #expect(try isRebuilt && rebuilt.store.reader.liveCount(in: server.scope) == 0)
     }
 
+    /// Each argument is a row of another table that refers to the author with the ID 100.
     @Test(arguments: [
         "log VALUES(1, 100, 1, x'', x'', x'', 0)", "beginning VALUES(1, 100, x'', x'')",
         "root VALUES(1, 100, x'', 0)", "batch VALUES(1, 100, 1, 1, x'', x'', x'', x'', 0)",
@@ -121,6 +124,7 @@ import Testing
         let (store, other) = (server.store, Scope("other@all")!)
         try await store.put(other, "soup", "leek")
         _ = try store.text(other, "soup")
+        // The closure runs only on a miss, so getting [1] later proves that the page stayed cached.
         _ = store.reader.cachedPage("", in: other) { [1] }
 
         try await server.write(.put, 0..<200)

@@ -8,6 +8,9 @@ import Testing
 
 @testable import MeshSQLite
 
+/// The table stores responses by idempotency key, and its in-memory index must match it. Keys that
+/// start with "~" belong to neighbours' requests, have negative row numbers and a limit of their
+/// own.
 @Suite struct IdempotencyTableTests {
     private let db: Database
     private let table = IdempotencyTable()
@@ -53,6 +56,7 @@ import Testing
 
     @Test(arguments: ["", "~"])
     func `drops the oldest entry of one kind only when the newest commits`(prefix: String) throws {
+        // Leave the table 99 entries short of its limit, so that 100 more evict exactly "a".
         let sign: Int = prefix.isEmpty ? 1 : -1
         for (number, name) in [
             (-1, "other"), (1, "a"), (2, "b"), (StoreLimits.idempotencyKeys - 99, "c"),
@@ -72,6 +76,7 @@ import Testing
 
     @Test func `prefers the newer of two salvaged rows, also after a downgrade`() throws {
         try store([("a", 1), ("b", 2), ("~a", 3), ("~b", 4)])
+        // Duplicate both keys, as a rebuild can. Schema 13 allows that, and schema 12 does not.
         try db.run("UPDATE idempotency SET name = replace(name, 'b', 'a')")
         for version in [13, 12] {
             #expect(try ["a", "~a"].map { try value($0, in: IdempotencyTable()) } == [2, 4])

@@ -5,9 +5,12 @@ import MeshReplication
 import MeshRules
 import Testing
 
+/// An incident reports damage, such as discarded writes, until an operator acknowledges it. Reports
+/// of the same incident are merged. It counts the affected records, and lists at most 50.
 @Suite struct `An incident` {
     private let node: NodeID = NodeID([UInt8](repeating: 7, count: 32))!
 
+    /// An incident about the discarded orders with these sequence numbers.
     private func found(_ sequences: some Sequence<UInt64>, at time: UInt64 = 1) throws -> Incident {
         var incident = Incident(.discarded, of: node)
         incident.noticed = time
@@ -68,6 +71,7 @@ import Testing
             let now = Instant(nanoseconds: 0).advanced(by: .seconds(turn * seconds))
             return watch.seesClone(sightings: UInt64(turn), now: now)
         }
+        // A clone is a second process with this server's key. The sixth quick sighting reports it.
         #expect(verdicts.firstIndex(of: true) == (isClone ? 5 : nil))
     }
 }

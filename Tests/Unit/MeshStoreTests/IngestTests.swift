@@ -17,6 +17,11 @@ private let policies: [String: NamespacePolicy] = [
     "menu": .menu, "orders": .orders, "prices": .prices,
 ]
 
+/// A store must accept only authentic, authorised commits, and converge in any order of arrival.
+/// `PeerWriter` signs arbitrary commits, and its `fill` sends them as a backfill of an earlier
+/// range.
+///
+/// In a fork, an author signs two commits for one sequence number, and the lower hash wins.
 @Suite struct `Ingesting a peer's commits` {
     /// A site's store, and a writer of the same site whose certificate it knows.
     private func makeFixture() async throws -> (TestMesh, Store, PeerWriter) {

@@ -9,6 +9,8 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
+/// Each scope's number of live records is stored in the table `meta`, to avoid a scan. The fixture
+/// has 20 records. Deleting a row behind the store shows whether it reads that total or recounts.
 @Suite struct `The count of a scope's records` {
     private let mesh: TestMesh
     private let identity: DataDirectory.Identity

@@ -14,6 +14,8 @@ extension RecoveringStore {
     func idle(seconds: Int) throws { for _ in 0..<seconds { try maintain(isIdle: true) } }
 }
 
+/// To save disk writes, the store reuses SQLite's write-ahead log in place, coalesces its frames,
+/// and postpones checkpoints and Merkle tree updates. None of that may lose data.
 @Suite struct LogReuseTests {
     /// A server whose write-ahead log has been checkpointed and has space for many commits.
     private func recycled() async throws -> MenuServer {
@@ -69,6 +71,7 @@ extension RecoveringStore {
         }
         try db.execute(
             sql: "PRAGMA synchronous = \(sync); PRAGMA cache_size = 10; CREATE TABLE t(n, b)")
+        // Both transactions exceed the 10-page cache, so SQLite spills uncommitted frames.
         try db.execute(sql: "BEGIN; \(fill(14)) ROLLBACK")
         try await server.write(.put, [100])
         try db.execute(sql: "BEGIN; \(fill(40)) UPDATE t SET n = 1; COMMIT")

@@ -34,6 +34,7 @@ private let prices = Scope("prices@site/s1")!
         var server = try await syncedStore(identity)
         try await server.put(prices, "a", "only here")
         try await server.put(prices, "b", "only here")
+        // Lose one commit's row, and resume in the same log. A clone then signs rival commits.
         let memory = server.memory
         server.close()
         try mesh.corrupt(
@@ -63,6 +64,7 @@ private let prices = Scope("prices@site/s1")!
         let identities = [mesh.identity("one"), mesh.identity("other")]
         var stores: [Store] = []
         for identity in identities { stores.append(try await syncedStore(identity)) }
+        // `middle` (7 to 8) and `end` (8 to 9) overlap. Vary `middle` until it wins the fork.
         let start = forker.commit(prices, try (1...6).map { try forker.record("s/\($0)") })
         let end = forker.commit(prices, [try forker.record("k"), try forker.record("l")], first: 8)
         var middle = forker.commit(
@@ -80,6 +82,7 @@ private let prices = Scope("prices@site/s1")!
             }
             _ = try await store.receive(forker.run([start]))
         }
+        // One store gets the loser and records that supersede it. The other gets the winner.
         _ = try await stores[0].receive(forker.run([end], after: 6))
         let newer = try ["k", "l"].map { try reader.record($0, "newer", seen: [forker.dot(9)]) }
         _ = try await stores[0].receive(reader.message(prices, newer))

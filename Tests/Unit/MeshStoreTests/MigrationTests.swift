@@ -11,6 +11,8 @@ import Testing
 
 @testable import MeshSQLite
 
+/// Schema upgrades must be atomic and resumable. The fixture has 20 records at the current schema,
+/// 13, and three invented steps lead to 16. A truncated write-ahead log simulates a crash.
 @Suite struct MigrationTests {
     /// Each statement fails if it runs twice or before its predecessor.
     private static let steps = [

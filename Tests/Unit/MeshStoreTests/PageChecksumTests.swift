@@ -9,7 +9,8 @@ import MeshStore
 import MeshTesting
 import Testing
 
-/// Corruption that SQLite meets while the store is open.
+/// Alters keys in the database file or its write-ahead log, which SQLite alone would not notice.
+/// Checksums must turn that into an error or a rebuild, never into a wrong or missing value.
 @Suite struct PageChecksumTests {
     private static let keys = 0..<150
 

@@ -10,7 +10,10 @@ import MeshTrust
 import Synchronization
 import Testing
 
-/// Policies, erasures and token revocations must stay in force when their author is revoked.
+/// Policies, erasures and token revocations must stay in force when their author is revoked,
+/// although that removes its log. Each server remembers them, and its `Republisher` writes them
+/// again or copies them to other sites. A central server signs (endorses) copies of token
+/// revocations.
 @Suite struct `Permanent records` {
     private let mesh: TestMesh
     private let tokens = Scope(namespace: AppToken.namespace, audience: .site("s1"))
@@ -64,6 +67,7 @@ import Testing
         let (identity, thief) = (mesh.identity("a"), try mesh.store(mesh.identity("b")))
         defer { thief.close() }
         var store = try mesh.store(identity)
+        // A stolen server revokes a real token and one of its own, and is then revoked itself.
         let (honest, junk) = (token("pos"), token("junk"))
         try await write(honest.key, honest.encoded, in: tokens, at: store)
         try await write(junk.key, junk.encoded, in: tokens, at: thief)
@@ -101,6 +105,7 @@ import Testing
         await #expect(throws: StoreError.self) { try await store.put(orders, "1", "soup") }
         let republisher = Republisher(writer: store.writer)
         republish(republisher, store)
+        // The site gives the centre 10 seconds to rewrite the policy itself.
         republish(republisher, store, atSecond: 9)
         #expect(try copies(at: store, site: "s1") == 0)
         republish(republisher, store, atSecond: 10)
@@ -165,6 +170,7 @@ import Testing
         let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
         var siteServer = try mesh.store(identity)
         for centre in centres { try centre.reader.certificates.add(identity.certificate) }
+        // The first central server revokes a token of s1 and copies that to s2. No peer repeats it.
         try await write(pos.key, pos.encoded, in: tokens, at: first)
         try await write(pos.revocationKey, in: tokens, at: first)
         republish(Republisher(writer: first.writer), first)
@@ -176,6 +182,7 @@ import Testing
             for time: Int64 in [0, 10] { republish(republisher, peer, atSecond: time) }
             #expect(peer.reader.lastPosition == position)
         }
+        // Revoking that server removes the copy, but the site remembers it across a restart.
         for peer in [siteServer, successor] { try await revoke(first, at: peer) }
         #expect(try copies(at: siteServer, site: "s2") == 0)
         siteServer.close()
@@ -186,6 +193,7 @@ import Testing
         let republisher = Republisher(writer: siteServer.writer)
         for time: Int64 in [0, 10] { republish(republisher, siteServer, atSecond: time) }
         _ = try await successor.reconcile(with: siteServer)
+        // The endorser is revoked, so the successor republishes only once it knows the token.
         let atSuccessor = Republisher(writer: successor.writer)
         republish(atSuccessor, successor)
         #expect(try successor.text(tokens, pos.revocationKey) == nil)
@@ -259,6 +267,7 @@ import Testing
                 WriteRequest(scope: record.name.scope, writes: [record.write]))
         }
         republish(republisher, centre)
+        // Each of the two erasures has three copies. Revoking d's server makes other sites step in.
         #expect(try sites.map { try copies(at: centre, site: $0) } == [1, 2, 2, 1, 0])
 
         try await revoke(shops[1], at: centre)

@@ -8,6 +8,8 @@ import Testing
 
 @testable import MeshSQLite
 
+/// A receipt is the result of one write. Receipts are stored so that a retried request gets the
+/// same response, and those with consecutive sequence numbers are run-length encoded.
 @Suite struct `Encoded write receipts` {
     private func author(_ number: UInt8) throws -> Author {
         Author(
@@ -39,6 +41,9 @@ import Testing
     @Test func `decode from the older format without run-length encoding`() throws {
         let author = try author(1)
         let node = [UInt8](repeating: 1, count: 32)
+        // A dot is a node, a generation (7) and a sequence number (5). A receipt is its flags (2
+        // for "has a dot", plus 1 for "is new"), the count of live dots, those dots, and its own
+        // dot.
         let encodedDot: [UInt8] = node + [7, 0, 0, 0, 0, 0, 0, 0] + [5, 0, 0, 0, 0, 0, 0, 0]
         #expect(
             try StoredReceipts.decode([3, 1] + encodedDot + encodedDot).receipts == [

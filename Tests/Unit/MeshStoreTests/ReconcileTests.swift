@@ -18,6 +18,8 @@ private let policies: [String: NamespacePolicy] = [
     "menu": .menu, "orders": .orders, "prices": .prices,
 ]
 
+/// `reconcile` runs anti-entropy between two real stores, and returns nil if they fail to converge.
+/// Equal Merkle roots (`root(of:)`) show that they have the same live records.
 @Suite struct `Anti-entropy between stores` {
     @Test func `converges in two rounds after concurrent overwrites`()
         async throws
@@ -168,6 +170,7 @@ private let policies: [String: NamespacePolicy] = [
             var generator = SeededGenerator(seed: UInt64(seed))
             for _ in 0..<60 {
                 let store = stores[Int(generator.next() % 2)]
+                // One step in five syncs, one deletes a key, and three write one.
                 switch generator.next() % 5 {
                 case 0:
                     #expect(

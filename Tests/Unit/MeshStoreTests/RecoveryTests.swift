@@ -11,8 +11,13 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Opens corrupted copies of a database and its write-ahead log. A rebuild must save what it can,
+/// and report that it awaits a refill (peers resending records) if anything is missing.
+///
+/// The fixture has 24 keys, each written as "old" and then as "new", and a peer with all of them.
 @Suite struct RecoveryTests {
     private static let keys = 0..<24
+    /// A frame of the log has a 24-byte header and a 4,096-byte page.
     private static let frameSize = 4120
 
     private let menu = Scope("menu@all")!
@@ -126,6 +131,7 @@ import Testing
         defer { running.store.close() }
         try await running.store.put(menu, "last", "order")
         running.store.writer.waitUntilIdle()
+        // The log is checkpointed and truncated after 900 idle seconds.
         try running.idle(seconds: isCheckpointed ? 900 : 1)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")

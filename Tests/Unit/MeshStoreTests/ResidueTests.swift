@@ -10,6 +10,9 @@ import MeshStore
 import MeshTesting
 import Testing
 
+/// Even with `secure_delete`, SQLite leaves bytes of deleted rows (residue) in the unused gaps of
+/// its pages. The fixture deletes 4,000 of 12,000 rows, marked "SECRET", and tests search the
+/// files.
 @Suite struct ResidueTests {
     /// Scattered inserts and deletes rebalance many pages. The last statement is the erasure.
     private static let workload = """
@@ -81,6 +84,7 @@ import Testing
 
     @Test func `survives a power cut that tears every rewritten page`() async throws {
         var bytes = Array(try Data(contentsOf: URL(filePath: path)))
+        // Clear every other sector of each leaf page (type 10 or 13), as a torn write would.
         var torn = 0
         for start in stride(from: 2 * 4096, to: bytes.count, by: 4096) {
             let page = Array(bytes[start..<start + 4096])

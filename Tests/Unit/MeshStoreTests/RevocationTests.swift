@@ -15,6 +15,8 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
 
+/// Revoking a stolen server (the thief) cuts off each of its logs at a sequence number. Every store
+/// must remove the later records and restore what they overwrote, whenever the revocation arrives.
 @Suite struct `A revocation in the store` {
     private let mesh: TestMesh
     private let centre: Store
@@ -239,6 +241,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         var model = Model()
         var cutoffs = RevokedLogs()
         for step in 0..<50 {
+            // One of the three honest stores and two thieves writes up to three of six keys.
             let which = Int(random.next() % 5)
             let writer = which < 3 ? stores[which] : thieves[which - 3]
             let keys = Set((0...random.next() % 3).map { _ in "k\(random.next() % 6)" }).sorted()

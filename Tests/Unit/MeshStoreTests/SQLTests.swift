@@ -6,6 +6,7 @@ import MeshSQL
 import MeshTesting
 import Testing
 
+/// Tests the SQLite wrapper: value binding, the cache of prepared statements, and connection pools.
 @Suite struct SQLTests {
     private let db: Database
 
@@ -35,6 +36,7 @@ import Testing
     @Test func `a running statement survives its reuse and its eviction`() throws {
         let sql: String = "VALUES (?1), (?1 + 1)"
         let rows: [[Int64]] = try db.rows(sql, .int(1)) { outer in
+            // Run the same SQL again, and then enough other statements to overflow the cache.
             let inner: [Int64] = try db.rows(sql, .int(7)) { $0.int(0) }
             for number in 0..<300 { try db.run("SELECT \(number)") }
             return [outer.int(0)] + inner

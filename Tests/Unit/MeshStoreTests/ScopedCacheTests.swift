@@ -6,6 +6,8 @@ import Testing
 @testable import MeshRules
 @testable import MeshStore
 
+/// A reader reserves an entry with `lookUp`, reads the database, and calls `fill`. If a commit has
+/// changed the data in between, the value must not be cached.
 @Suite struct `A scoped cache` {
     private let menu = Scope(namespace: "menu", audience: .all)
     private let stock = Scope(namespace: "stock", audience: .all)

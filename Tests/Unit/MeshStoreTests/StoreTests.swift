@@ -18,6 +18,8 @@ private let policies: [String: NamespacePolicy] = [
     "menu": .menu, "orders": .orders, "prices": .prices,
 ]
 
+/// Tests local writes, reads and restarts of one store. Only the centre may write `menu`, and keys
+/// of `orders` are write-once. A writer generation is a period in which a node keeps the same logs.
 @Suite struct `A store` {
     @Test func `keeps acknowledged writes across a stop and a crash`() async throws {
         let mesh = try TestMesh()

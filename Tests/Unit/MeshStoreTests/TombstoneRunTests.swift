@@ -64,7 +64,8 @@ struct MenuServer {
     }
 }
 
-/// A run is a stored range of consecutive deleted keys, which a list can skip.
+/// A run is a stored range of consecutive deleted keys, which a list can skip. A stale or corrupt
+/// run must not hide a value for good. The key with the number 4 is named "k10004".
 @Suite struct TombstoneRunTests {
     @Test func `a list reads one tombstone of a run`() async throws {
         let server = try await MenuServer()

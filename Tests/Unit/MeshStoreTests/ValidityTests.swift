@@ -6,6 +6,8 @@ import MeshStore
 import MeshTesting
 import Testing
 
+/// A `Validity` is a flag that tells an external cache whether its data is still current. The store
+/// tracks up to 32,768 keys, and invalidates them all when one more is added.
 @Suite struct `The cache validity of a key` {
     @Test func `ends with a write of that key, or when the caches are dropped`() async throws {
         let server = try await MenuServer()

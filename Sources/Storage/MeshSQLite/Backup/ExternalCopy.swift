@@ -14,7 +14,7 @@ enum ExternalCopy {
     private static let (pageSizeOffset, journalOffsets, reserveOffset) = (16, 18..<20, 20)
     private static let (pageCountOffset, cookieOffset, versionOffset) = (28, 40, 60)
     private static let (rollbackJournal, writeAheadLog): (UInt8, UInt8) = (1, 2)
-    /// The schema cookie counts schema changes. Creating our tables takes more than this many.
+    /// SQLite's schema cookie counts schema changes. Our own databases always exceed this value.
     private static let ownCookieMin = 16
 
     /// Adopts a copy that was put in the database's place. Anything else is left to recovery.

@@ -45,8 +45,8 @@ package enum SQLiteRestore {
         try SchemaProbe.check(path)
         try open(path) { db in
             try Meta.remove(db, "epoch")
-            // The original may have closed these gaps or issued more receipt numbers since the
-            // copy. A duplicate increment must not be cancelled twice.
+            // Since the copy, the original may have cancelled duplicate increments and issued
+            // receipt numbers. Remove the saved progress of both, so that neither is repeated.
             try Meta.remove(db, "mark/" + HistoryGaps.metadataKey)
             try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
         }

@@ -6,8 +6,8 @@ internal import MeshSQL
 package import MeshStore
 internal import MeshTrust
 
-/// Builds a database from the tables in a backup of PostgreSQL, from which one namespace can be
-/// read. It has no superseded records, so no server may run on it.
+/// Imports one namespace from a PostgreSQL backup into an SQLite database, so that it can be read.
+/// Superseded records are left out, so no server may run on the result.
 package struct TableImport {
     /// One row of a part, by column name. An absent column reads as NULL.
     private struct Cells {

@@ -13,7 +13,6 @@ internal import Synchronization
 ///
 /// Source: sqlite.org, "The OS Interface or VFS"; "The Checksum VFS Shim" is similar.
 package enum ChecksumVFS {
-    /// The name of the underlying VFS.
     fileprivate static let baseName = Mutex("unix")
 
     /// Enables checksums for later connections to a file, for as long as the monitor is retained.

@@ -14,8 +14,8 @@ struct FrameBuffer {
 
     private var bytes: [UInt8] = []
     private var start: Int64 = 0
-    /// How far this connection has written the file. Later frames are written singly: Linux caches
-    /// a long append in large folios, and a short commit that reuses one would dirty all of it.
+    /// The end of what this connection has written. Frames past it are not coalesced, because Linux
+    /// caches a long append in large folios, and a later small commit would dirty a whole one.
     private var writtenEnd: Int64 = 0
     /// Whether the last frame ends its transaction. SQLite may still rewrite headers after it.
     private var isCommitting: Bool = false
@@ -41,6 +41,7 @@ struct FrameBuffer {
         guard beginsFrame else { return output(source, offset) }
         if bytes.isEmpty { start = offset }
         bytes.append(contentsOf: source)
+        // Bytes 4 to 7 of a frame's header are nonzero only in a commit frame.
         isCommitting = source.loadUnaligned(fromByteOffset: 4, as: UInt32.self) != 0
         return SQLITE_OK
     }

@@ -5,7 +5,6 @@ internal import Synchronization
 
 /// The state of `ChecksumVFS` for one database, which all of its connections share.
 final class PageMonitor: Sendable {
-    /// Whether the files can change.
     enum Medium {
         case writable
         case readOnly(hasLog: Bool)

@@ -7,7 +7,7 @@ internal import CSQLite
 /// SQLite verifies their checksums only during recovery. A page that is corrupted in the log would
 /// get a valid page checksum at the next checkpoint, so every read verifies its frame first.
 ///
-/// Source: sqlite.org, "Database File Format", §4.1–4.3 (frames, checksums).
+/// Source: sqlite.org, "Database File Format", §4.1–4.3, which gives the byte offsets used here.
 final class WALFrames {
     private static let headerByteCount = 32
     static let frameHeaderByteCount = 24
@@ -68,9 +68,9 @@ final class WALFrames {
         }
     }
 
-    /// Where the disk has dropped a write, a reused log holds other pages with valid checksums.
+    /// Whether a frame is left from an earlier use of the log, because the disk dropped a write.
     ///
-    /// Each reuse changes both words of the salt. A flipped bit in one of them harms no page.
+    /// Each reuse changes both words of the salt. One differing word is a harmless bit flip.
     private func isStale(_ frame: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
         guard let index, Int(offset) / Self.frameByteCount < index.frameCount,
             let current = index.salt

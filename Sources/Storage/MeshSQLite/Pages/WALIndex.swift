@@ -4,8 +4,9 @@ internal import CSQLite
 
 /// How one connection uses the index of the write-ahead log, which SQLite maps from `-shm`.
 ///
-/// A store to that mapping blocks on a frozen file system, so only the writer may make one. See
-/// "WAL-mode File Format" at sqlite.org for the locks and the read marks.
+/// A write to that mapping blocks on a frozen file system, so readers must never write to it, not
+/// even to a read mark (a slot that says how much of the log a reader sees). See "WAL-mode File
+/// Format" at sqlite.org.
 final class WALIndex {
     enum Mode {
         case shared
@@ -60,8 +61,8 @@ final class WALIndex {
         return code
     }
 
-    /// A store can block while its mark is locked, so the writer moves a mark that readers do not
-    /// choose. A checkpoint and a restart of the log have to move them all.
+    /// Keeps the writer off the read mark that readers choose, since it may block while it has the
+    /// lock. A checkpoint and a restart of the log are exempt, because they must move every mark.
     private func mayLockExclusively(_ locks: Range<Int32>) -> Bool {
         guard Self.readMarkLocks.contains(locks.lowerBound) else { return true }
         if mode == .sharedReadOnly { return false }

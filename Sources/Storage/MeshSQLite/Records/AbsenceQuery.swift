@@ -18,7 +18,7 @@ struct AbsenceQuery {
     let db: Database
     let caches: SQLiteCaches
 
-    /// The result is also false for fewer than `keysAtOnce` keys, and for several scopes.
+    /// Returns false without checking unless there are exactly `keysAtOnce` keys of one scope.
     func areAbsent(_ names: ArraySlice<KeyName>) throws -> Bool {
         guard names.count == Self.keysAtOnce, let scope = names.first?.scope,
             names.allSatisfy({ $0.scope == scope })

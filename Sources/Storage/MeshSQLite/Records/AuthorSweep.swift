@@ -46,7 +46,7 @@ struct AuthorSweep {
         }
     }
 
-    /// The highest number stays, so that no number is assigned twice.
+    /// Finds the authors without a log. It skips the highest row ID, so that no ID is reused.
     private mutating func scan(_ db: Database) throws {
         let scopeCount = try db.first("SELECT count(*) FROM scope") { Int($0.int(0)) } ?? 0
         authorsPerStep = max(1, Self.probesPerStep / max(1, scopeCount))

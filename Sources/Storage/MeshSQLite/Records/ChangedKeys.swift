@@ -5,9 +5,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// The keys that a transaction changes, for updating `TombstoneRuns` before it commits.
-///
-/// A scope without tombstones, such as a log of orders, costs no statement.
+/// Collects the keys that a transaction changes, to update `TombstoneRuns` (the stored ranges of
+/// deleted keys, which lists skip). A scope without tombstones costs no SQL statement.
 struct ChangedKeys {
     /// The last thing that happened to a key.
     enum Event { case valueAdded, tombstoneAdded, other }

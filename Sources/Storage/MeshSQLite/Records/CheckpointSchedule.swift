@@ -17,7 +17,7 @@ struct CheckpointSchedule {
     private static let waitingRoundsMax: Int = 300
     private static let idleRoundsToRecycle: Int = 60
     private static let idleRoundsToTruncate: Int = 900
-    /// So many frames are worth a checkpoint in the first idle round.
+    /// A log with at least this many frames is checkpointed in the first idle round.
     private static let manyFrames: Int = 1000
     /// SQLite's own checkpoints keep the log shorter, unless a transaction or a read is very long.
     private static let logBytesMax: Int = 20 << 20
@@ -27,7 +27,7 @@ struct CheckpointSchedule {
     private var isShrinkPending: Bool = false
     private var lastFrameCount: Int = 0
 
-    /// A checkpoint that fails stays due.
+    /// Returns the checkpoint that is due, if any. One that fails is returned again.
     mutating func next(after round: Round) -> WALCheckpoint? {
         // A recycled log begins with one frame that changes nothing.
         let hasCommits: Bool = round.frameCount > 1

@@ -5,7 +5,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Reads the logs of one node in one scope, and caches them.
+/// Reads and caches the heads of a log family: the logs of one node in one scope, one for each
+/// writer generation (`life` in SQL). One query reads the intact logs; the rest are read singly.
 struct FamilyReader {
     let snapshot: SQLiteSnapshot
     let name: LogFamilyID

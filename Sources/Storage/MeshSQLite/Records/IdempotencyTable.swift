@@ -7,8 +7,8 @@ internal import MeshStore
 
 /// Stores responses by idempotency key (the column `name`), with an index in memory.
 ///
-/// Keys are random, so an index on disk would cost a page for each. This server's entries count up
-/// from 1 and its neighbours' down from -1, so that neither kind evicts the other.
+/// Keys are random, so an index on disk would cost a page write for each. This server's rows are
+/// numbered up from 1, and its neighbours' down from -1, so that neither kind evicts the other.
 ///
 /// The index learns of a row when its transaction has committed. It may also list rows that are
 /// gone, because every lookup compares the key in the row.
@@ -16,7 +16,7 @@ final class IdempotencyTable {
     private static let limit: Int64 = Int64(StoreLimits.idempotencyKeys)
 
     private var index: RowNumberIndex?
-    /// The last numbers of both kinds, without and with the open transaction.
+    /// The last row number of each kind. `last` includes the open transaction.
     private var committed: (neighbours: Int64, own: Int64) = (0, 0)
     private var last: (neighbours: Int64, own: Int64) = (0, 0)
     /// The rows of the open transaction, each with the committed row that it replaces.

@@ -19,7 +19,7 @@ enum LiveCounts {
 
         /// Saves the changed counts. Call after the records are written.
         ///
-        /// - Parameter known: The counts that earlier transactions have saved.
+        /// - Parameter cache: The counts that earlier transactions have saved.
         mutating func save(_ db: Database, cache: inout [Int64: Int64]) throws {
             for (scope, change) in live where change != 0 {
                 var count: Int64 =
@@ -37,7 +37,6 @@ enum LiveCounts {
         Int(clamping: try stored(scope, db) ?? counted(scope, db))
     }
 
-    /// Whether any scope was counted.
     static func hasCounts(_ db: Database) throws -> Bool {
         try db.first("SELECT 1 FROM meta WHERE name LIKE 'live %' LIMIT 1") { _ in true } ?? false
     }

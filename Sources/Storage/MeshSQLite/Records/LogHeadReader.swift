@@ -8,13 +8,15 @@ internal import MeshSQL
 
 /// Reads the heads of the logs in one snapshot, with their holes and their evidence of forks.
 ///
-/// A hole is a lost record before the head. A fork is two signed commits for one sequence number.
+/// A hole is a lost record before the head. A fork is two signed commits for one sequence number. A
+/// summary is a commit that lists where a node's earlier logs end, so that empty ones can be
+/// dropped.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches
     private let verifier: RowVerifier
     private let mesh: MeshID
-    /// The last result of `summarisedLogs`, by scope: the log ends that summary commits list.
+    /// Caches the last result of `summarisedLogs`.
     private var summarisedEnds: [Int64: [Author: UInt64]] = [:]
 
     init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {

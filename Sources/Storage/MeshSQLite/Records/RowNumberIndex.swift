@@ -38,7 +38,7 @@ struct RowNumberIndex {
         return found
     }
 
-    /// - Parameter isKept: Tells which rows still exist. The others go when the table fills up.
+    /// - Parameter exists: whether a row is still stored. A resize drops the entries of the others.
     mutating func insert(
         _ number: Int64, for hash: UInt32, replacing old: Int64? = nil, exists: (Int64) -> Bool
     ) {

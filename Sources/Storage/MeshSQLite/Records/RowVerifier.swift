@@ -35,7 +35,6 @@ final class RowVerifier {
     static let recordColumns =
         "arrival, scope, author, sequence, key, id, bytes, merge, gone, undo, by_author, by_sequence, sum"
 
-    /// A record row that has passed verification.
     struct RecordRow {
         let arrival: UInt64
         let log: LogName

@@ -24,7 +24,6 @@ final class SQLiteChanges {
     /// This transaction's wall-clock time, from which feed positions are derived.
     private(set) var wall: UInt64 = 0
     var dirty: DirtyLeaves
-    /// This transaction's changes to the counts of live records.
     var liveDelta = LiveCounts.Delta()
     /// Whether this transaction has stored a record outside the mesh's own namespaces.
     var hasApplicationRecords = false

@@ -35,8 +35,8 @@ struct SQLiteDigests {
             unsaved = try DigestRefresh(db)
             try apply(unsaved, db)
         }
-        // Persist at once the dirty leaves of an earlier process, and those of a removed log, which
-        // would prevent the deletion of its author's row.
+        // Small changes stay in memory. Persist large ones, those left by an earlier process, and
+        // those of a removed log, whose dirty leaves would keep its author's row from deletion.
         let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
         let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
         guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {

@@ -250,8 +250,8 @@ struct SQLiteInspection {
             parity: LeafParity(of: isComplete ? ids : [], count: header.count))
     }
 
-    /// Only live records count. No peer sends the commit of a superseded one again, so every pass
-    /// would report it. If a revocation restores it, the next pass finds it.
+    /// Reports the live records in a range that has no commit. Superseded ones are skipped until a
+    /// revocation restores them: no peer resends their commit, so every pass would report them.
     private mutating func addOrphans(
         of log: LogName, _ key: LogKey, in range: ClosedRange<UInt64>, _ db: Database
     ) throws {

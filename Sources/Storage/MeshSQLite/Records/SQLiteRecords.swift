@@ -40,8 +40,6 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var lease: UInt64?
     }
 
-    /// Opens or creates the database.
-    ///
     /// - Parameter hasThread: Whether transactions run on their own thread. The simulator runs them
     ///   on the caller's, so that the batching of jobs is deterministic.
     package init(
@@ -57,7 +55,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
             monitor.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
             pool = try ballast.opening {
-                // Four each serve tasks, long API reads, and work queues with event loops.
+                // Tasks, long API reads, and the remaining threads need four connections each.
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
@@ -303,7 +301,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// A busy reader or a full disk only postpones it, and corruption shows in the guard.
+    /// Ignores errors: a busy reader or full disk only delays it, and the guard records corruption.
     func checkpointIfPossible(_ kind: WALCheckpoint = .truncate) {
         guard let reserve = writer.withLock({ $0.reserve }),
             !reserve.isScarce || (try? guarded { try pool.read(reserve.allowsCheckpoint) }) == true
@@ -327,7 +325,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     ///
     /// - Returns: nil if a long read keeps the checkpoint from completing.
     func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
-        // Frames that stayed in the log after their copy could still cause a rebuild.
+        // Empty the log if possible, as even a checkpointed frame causes a rebuild if corrupt.
         checkpointIfPossible()
         return try writer.withLock { _ in
             do {
@@ -348,7 +346,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try? corruptionGuard.load()?.checkPaths()
         // Every commit is durable in the log, which the next start replays.
         try? checkpoint(.truncate)
-        // A marker that stays without its log makes the next start rebuild, which loses nothing.
+        // If the marker outlives the log, the next start does a needless but harmless rebuild.
         try? corruptionGuard.load()?.unmarkLog()
         pool.close()
         corruptionGuard.load()?.detach()

@@ -7,8 +7,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Restores what can be derived from other rows: digest trees, and the first and last commit of a
-/// log. Structural corruption is left to `DatabaseRebuild`.
+/// Writes the rows of commits and of lost records (`damage`), and restores what other rows imply:
+/// Merkle trees, and a log's first and last commit. `DatabaseRebuild` handles corrupt pages.
 enum SQLiteRepair {
     /// Discards every Merkle tree, so that it is recomputed from the records on its next use.
     static func resetDigests(_ db: Database) throws {

@@ -71,7 +71,7 @@ enum SQLiteStart {
             DELETE FROM epoch WHERE name NOT IN
                 (SELECT name FROM epoch ORDER BY number DESC LIMIT ?)
             """, .int(Int64(StoreLimits.epochs - 1)))
-        // Epochs in which nothing happened begin where the next does, so a number orders them.
+        // An empty epoch has the same `start` as the next, so `number` records their order.
         try db.run(
             "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
             .bytes(lease.start.epoch),

@@ -19,8 +19,6 @@ package struct SchemaMigration: Sendable {
     /// Whether the code also works without the step, as it must on a full or read-only disk.
     var isDeferrable: Bool = false
 
-    /// Describes a step.
-    ///
     /// - Parameters:
     ///   - sql: Every change to tables and indexes. A rebuild replays it on an empty database.
     ///   - convertRows: Runs after `sql`, for work such as recomputing row checksums.

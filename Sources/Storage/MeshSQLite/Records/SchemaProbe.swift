@@ -30,8 +30,8 @@ enum SchemaProbe {
         if let corrected = PageChecksum.corrected(page, number: 1) {
             return corrected.bigEndian(at: versionOffset)
         }
-        // Schema 4 has no page checksums and the sqlite3 shell does not update them, so a mismatch
-        // alone does not discredit the version. A checksum that fits another version does.
+        // Schema 4 and the sqlite3 shell write no page checksums, so the version may still be
+        // right. If the checksum fits another version number, the version field itself is corrupt.
         for version in history.supported {
             var candidate = page
             withUnsafeBytes(of: UInt32(version).bigEndian) {

@@ -4,11 +4,11 @@ internal import MeshSQL
 
 /// Returns free pages to the file system by an incremental vacuum, in bounded steps.
 struct SpaceReclaimer {
-    /// Pages of one transaction, which a write may have to wait for.
+    /// One transaction frees at most this many pages, because writes have to wait for it.
     private static let stepPages = 256
-    /// Free pages that are not worth a transaction.
+    /// An idle server keeps up to this many free pages, as they are not worth a transaction.
     private static let idleReserve = 16
-    /// Free pages that a busy server keeps at least, because its next writes reuse them.
+    /// A busy server keeps at least this many free pages, because its next writes reuse them.
     private static let busyReserve = 4096
     /// Moving a page also logs its parent, its pointer map and a free list page.
     private static let logBytesPerPage = 4 * PageChecksum.pageByteCount

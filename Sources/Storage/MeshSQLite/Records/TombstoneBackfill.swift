@@ -5,11 +5,11 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// Fills `TombstoneRuns` from records that were written while nothing maintained it: by an older
-/// release, or by a rebuild.
+/// Fills `TombstoneRuns`, the stored ranges of deleted keys, from records that an older release or
+/// a rebuild wrote without updating that table.
 ///
-/// The stored progress identifies the process start that maintains the table. Every release records
-/// its start before it changes a record, so a start by an older one invalidates the table.
+/// The saved progress is tagged with the current process's lease and incarnation. An older release
+/// changes those at its start but not the tag, so a mismatch shows that the table is stale.
 struct TombstoneBackfill {
     private static let name = "tombstone runs"
     /// Records that one transaction examines.
@@ -48,7 +48,6 @@ struct TombstoneBackfill {
         try Meta.set(db, Self.name, value: writer.bytes + Self.currentStart(db))
     }
 
-    /// Examines the next records.
     mutating func advance(_ changes: SQLiteChanges, _ db: Database) throws {
         var count = 0
         try db.each(

@@ -8,8 +8,8 @@ internal import MeshSQL
 
 /// The decoded records of rows that the writer reads again and again, by their feed position.
 ///
-/// These are policies, the fields of an object and the cells of a counter. Each row is still read,
-/// and only one that is unchanged in every column is spared its hashing and decoding.
+/// Such rows hold policies, object fields and each server's part (cell) of a counter. A row is
+/// still read each time, but is not hashed and decoded again if every column is unchanged.
 final class VerifiedRows {
     private struct Entry {
         let stored: [UInt8]

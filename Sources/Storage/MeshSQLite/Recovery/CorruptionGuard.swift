@@ -17,7 +17,7 @@ final class CorruptionGuard: Sendable {
         monitor = try ChecksumVFS.monitor(files.database)
         monitor.reset()
         updatePolicy()
-        // A read-only disk keeps its marker. A checkpoint tries again before it empties the log.
+        // This fails on a read-only disk. A checkpoint tries again before it empties the log.
         try? unmarkLog()
     }
 
@@ -26,7 +26,7 @@ final class CorruptionGuard: Sendable {
             ?? (monitor.failureCount > 0 ? Corruption(cause: "a page fails its checksum") : nil)
     }
 
-    /// Without space for a second copy, writes that touch no corrupt page continue.
+    /// Makes corruption stop all writes only if the disk has space for a rebuild.
     func updatePolicy() { monitor.fenceOnCorruption(files.hasSpaceForRebuild) }
 
     /// Call once SQLite has opened the database and its log.

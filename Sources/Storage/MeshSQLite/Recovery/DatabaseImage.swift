@@ -47,6 +47,7 @@ struct DatabaseImage {
         guard let file, file.size > 0 else { return "the database file is missing or empty" }
         let first = try page(1)
         guard first.isIntact else { return "page 1 fails its checksum" }
+        // Offset 28 of SQLite's header holds the page count.
         let count = max(1, first.bytes.bigEndian(at: 28))
         for number in (count <= Self.pagesVerifiedAtStart ? 1 : count)...count
         where try logged[number] == nil && !page(number).isIntact && !isUnused(number) {

@@ -17,7 +17,6 @@ package struct SQLiteHost: Sendable {
     /// Milliseconds since 1970.
     let wallMilliseconds: @Sendable () -> UInt64
 
-    /// The real machine, with the given clock.
     package init(wallMilliseconds: @escaping @Sendable () -> UInt64) {
         self.wallMilliseconds = wallMilliseconds
     }
@@ -30,9 +29,7 @@ package struct RecoveringStore: NodeStorage {
     private static let sufficientSpace = SpaceReserve.byteCount + (1 << 20)
 
     package let store: Store
-    /// What recent rebuilds saved and lost.
     package let journal: any RecoveryStatus
-    /// Takes snapshots of the open files.
     package let backups: (any BackupSource)?
     package let notesFailure: StoreError?
     private let files: DatabaseFiles
@@ -118,10 +115,8 @@ package struct RecoveringStore: NodeStorage {
         return try files.requestedRebuild ?? image.findCorruption().map { Corruption(cause: $0) }
     }
 
-    /// The corruption found since the store was opened.
     package var corruption: Corruption? { corruptionGuard.corruption }
 
-    /// Removes erased bytes from the files.
     package var residueRemoval: (any ResidueRemoval)? {
         SQLiteResidue(records: records, files: files)
     }
@@ -148,7 +143,7 @@ package struct RecoveringStore: NodeStorage {
         statistics.isDiskFull.store(isFull, ordering: .relaxed)
     }
 
-    /// A trial allocation that is bound to fail would take the reserve for a moment.
+    /// Checks the free space first, because a failing trial allocation would briefly fill the disk.
     private var hasSufficientSpace: Bool {
         files.freeSpace >= Self.sufficientSpace
             && files.disk.canAllocate(Self.sufficientSpace, beside: files.database)

@@ -7,7 +7,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// The reports of recent rebuilds, kept beside the database so that a restart hides no loss.
+/// Stores the reports of recent database rebuilds in a file, so that a restart hides no loss. It
+/// updates them during the refill, in which peers resend the records that a rebuild could not save.
 final class RecoveryJournal: RecoveryStatus {
     private struct Summary {
         var reports: [RecoveryReport] = []
@@ -36,7 +37,6 @@ final class RecoveryJournal: RecoveryStatus {
         publish(stored ?? [])
     }
 
-    /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { summary.withLock { $0.reports.contains(where: \.awaitsRefill) } }
 
     var missing: MissingRecords { summary.withLock { $0.missing } }
@@ -71,7 +71,8 @@ final class RecoveryJournal: RecoveryStatus {
         }
     }
 
-    /// Peers do not return superseded records. Those are not lost if a peer had received them.
+    /// Stops counting a gap as lost if a peer had received it and now agrees on the scope. The gap
+    /// then held only superseded records, which peers do not resend.
     func noteAgreement(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
         try updateGaps(in: isEqual) { $0.dropReplicated() }

@@ -36,7 +36,6 @@ struct RecoveryReport: Codable, Equatable, Sendable {
 
     /// Milliseconds since 1970.
     let time: UInt64
-    /// The corruption that was detected.
     let cause: String
     /// Live records in the rebuilt database, including tombstones.
     var salvagedRecords = 0
@@ -119,7 +118,8 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// Logs replicate in order, so a gap before a record that came back is superseded, not lost.
+    /// Returns the gaps after the last record that a peer has resent. Logs replicate in order, so
+    /// the records in earlier gaps were superseded, not lost.
     private static func unreturned(
         _ gaps: [ClosedRange<UInt64>], of log: LogName, in snapshot: any RecordSnapshot
     ) throws -> [ClosedRange<UInt64>] {

@@ -44,6 +44,7 @@ struct RowSalvage {
     }
 
     private mutating func copy(_ row: RawRow) throws {
+        // A shape has one letter per column: rowid, integer, text, blob or null.
         switch row.shape {
         case "riiitbbinnnni", "riiitbbiiiiii": try copyRecord(row)
         case "iiiibbbbi": try copyCommit(row)
@@ -74,7 +75,7 @@ struct RowSalvage {
         "rbbb": "loser", "rbbn": "loser", "rtbb": "idempotency",
     ]
 
-    /// The hash does not cover the column by which a certificate is looked up.
+    /// Takes the `node` column from the certificate itself, because the hash does not cover it.
     private func copyCertificate(_ row: RawRow) throws {
         var values: [SQLValue] = row.values
         // A certificate that this root document does not accept keeps its stored column.

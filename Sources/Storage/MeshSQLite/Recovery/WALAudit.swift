@@ -13,7 +13,8 @@ struct WALAudit {
 
     init(_ log: WriteAheadLog?, of files: DatabaseFiles) throws {
         let index = try files.disk.open(files.database + "-shm")?.read(48, at: 0)
-        // The WAL index counts a frame only after it was synced ("WAL-mode File Format", 2.1).
+        // The index header has the count of synced frames at byte 16, and the log's salt at byte 32
+        // ("WAL-mode File Format", 2.1).
         let synced = Int(
             index?.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self) } ?? 0)
         let isMarked = files.disk.exists(files.logMarker)

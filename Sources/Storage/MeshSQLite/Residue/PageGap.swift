@@ -10,8 +10,8 @@ enum PageGap {
     static func cleared(_ page: [UInt8]) -> [UInt8]? {
         let headerSize: Int
         switch page[0] {
-        case 2, 5: headerSize = 12
-        case 10, 13: headerSize = 8
+        case 2, 5: headerSize = 12  // Interior pages.
+        case 10, 13: headerSize = 8  // Leaf pages.
         default: return nil
         }
         let start = headerSize + 2 * page.bigEndian(at: 3, width: 2)

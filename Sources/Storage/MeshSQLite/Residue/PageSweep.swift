@@ -4,7 +4,8 @@ internal import CSQLite
 internal import MeshSQL
 internal import MeshStore
 
-/// Zeroes the gaps of B-tree pages in place, below SQLite, which has no statement for it.
+/// Zeroes the unused gap in each B-tree page, where bytes of deleted rows remain. It writes to the
+/// file directly, because SQLite has no statement for this.
 ///
 /// `VACUUM` would do the same, but it blocks writes throughout and needs twice the disk space.
 struct PageSweep {
@@ -28,7 +29,7 @@ struct PageSweep {
     func isSuspect(_ number: Int) throws(StoreError) -> Bool {
         var page = [UInt8](repeating: 0, count: Self.pageSize)
         let code = page.withUnsafeMutableBytes { file.rawRead($0, Self.offset(of: number)) }
-        // A vacuum has shortened the file.
+        // SQLITE_IOERR_SHORT_READ: a vacuum has shortened the file.
         if code == SQLITE_IOERR | 2 << 8 { return false }
         try Self.check(code)
         return (PageGap.cleared(page) ?? page) != page || !Self.hasFinalChecksum(page, number)
@@ -47,7 +48,8 @@ struct PageSweep {
                 pages.append((number, cleared))
             }
         }
-        // Each pass is durable before the next begins, so every mixture of sectors is valid.
+        // Write a checksum that ignores the gap, then the cleared page, then its final checksum.
+        // Each pass is synced before the next, so a power cut leaves every page valid.
         try write(pages, at: PageChecksum.offset, monitor: monitor) {
             Self.bytes(PageGap.interimChecksum(ofCleared: $1, number: $0))
         }

@@ -33,9 +33,8 @@ struct SQLiteResidue: ResidueRemoval {
         }
     }
 
-    /// Goes downwards, because a vacuum moves pages towards the start of the file, gaps included.
-    /// A page that is clean in the file has no residue in the log either: its newer images descend
-    /// from it.
+    /// Sweeps from the last page to the first, because a vacuum moves pages towards the start with
+    /// their gaps. If a page is clean in the file, so are its newer copies in the log.
     private func sweep(through last: Int) throws -> ResidueStep {
         var (suspects, number) = ([Int](), last)
         try records.withReader { db in

@@ -33,7 +33,7 @@ final class ReadCaches: Sendable {
         lists.invalidate(touched)
         derived.invalidate(touched)
         if touchesPolicies { invalidatePolicies() }
-        // These come last, so that a new validity flag never covers a stale entry of the above.
+        // End the validity flags last, or a reader could pair a new flag with a stale cache entry.
         let touchesTokens: Bool =
             touched.touchesSystemScopes
             && touched.scopes.contains { $0.namespace == AppToken.namespace }

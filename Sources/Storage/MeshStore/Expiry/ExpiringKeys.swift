@@ -47,7 +47,7 @@ struct ExpiringKeys: Sendable {
         else { return nil }
         let own: Ticket = store.identity.certificate.ticket
         let home: String
-        // The centre's shards share its application scopes, so there the writer's site is home.
+        // Central sites share their application scopes, so for those the writer's site is home.
         if case .site(let site) = name.scope.audience, !own.isCentral || site != own.appSite {
             home = site
         } else {

@@ -15,7 +15,7 @@ extension RecordSnapshot {
         guard !states.isEmpty, let key = SystemNamespaces.policyKey(of: scope.namespace) else {
             return 0
         }
-        // The lists of other merge kinds hold superseded versions, which no consumer misses.
+        // In other kinds of namespace, purge lists name superseded versions, which nobody misses.
         let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
         guard PolicyDocument.ordered(bodies, root: root).first?.policy.merge == .log else {
             return 0

@@ -18,7 +18,7 @@ extension FeedSubscription {
                         let first = try snapshot.firstFeedPosition(of: log, after: read, limit: 1)
                             .position
                     else { continue }
-                    // Bounded: the guard has compared the two.
+                    // Bounded: the guard has checked that the frontier exceeds `read`.
                     count &+= head.frontier - read
                     oldest = min(oldest, first)
                 }

@@ -50,7 +50,6 @@ package struct PagedCursor: Sendable {
         (self.epoch, self.position) = (epoch, position)
     }
 
-    /// Returns nil for text that is not a cursor.
     package init?(_ text: String) {
         let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3, let server = ProgressText.decode(parts[0], count: 1)?.first,

@@ -8,7 +8,7 @@ struct FeedTail {
     private static let namespacesMax = 4096
 
     private(set) var position: FeedPosition
-    /// Any namespace may have changed up to here.
+    /// The assumed position of the last change for a namespace that is not in `changes`.
     private var floor: FeedPosition
     private var changes: [String: FeedPosition] = [:]
 

@@ -78,14 +78,14 @@ package struct PagedFeed: Sendable {
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
     private var unplanned: [Scope] = []
-    /// The cursor does not move while a scope is scanned.
+    /// The scope whose logs are being scanned. The cursor does not move meanwhile.
     private var scanning: Scope?
     private var waiting: Set<Scope> = []
     private var unsettled: Set<Scope> = []
     private var changed: Set<Scope> = []
     private var wantsErasures: Bool = false
     private var wantsErasedKeys: Bool = false
-    /// Past erasures precede a first snapshot, while the consumer has little to search.
+    /// Whether a new consumer gets past erasures first, while it has few keys to match them with.
     private var startsWithErasures: Bool = false
     private var expired: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
@@ -153,8 +153,6 @@ package struct PagedFeed: Sendable {
     /// Passes over entries that are neither in the consumer's scopes nor revocations.
     package mutating func skip(through end: FeedPosition) { position = max(position, end) }
 
-    /// Reads the next page from the database.
-    ///
     /// - Parameter now: The time on a monotonic clock.
     package mutating func nextPage(at now: Duration) throws -> Page {
         let previous: FeedPosition = position
@@ -210,7 +208,7 @@ package struct PagedFeed: Sendable {
                 try plan(scope, skips: startsNow, into: &page, from: snapshot, at: now)
                 if unplanned.isEmpty { startsNow = false }
             } else if try stream(into: &page, from: snapshot, at: now) {
-                // Clients with a cursor are many, so each holds a thread for one batch only.
+                // There are many cursor-only consumers, so each gets a thread for one batch only.
                 if start != nil { return }
             } else if let scope = waiting.filter({ followers[$0]?.deadline ?? now <= now }).min() {
                 try plan(scope, into: &page, from: snapshot, at: now)
@@ -328,7 +326,8 @@ package struct PagedFeed: Sendable {
             return page.add(followers[scope]?.take(version, of: versions, at: now))
         }
         if cause != .expired { page.add(followers[scope]?.takeRemoval(of: key, leaving: versions)) }
-        // An erased key also matches the consumer's later entries, which a restored server lacks.
+        // Withhold an erased key from a consumer that is ahead of this server, as after a restore.
+        // It would also delete the key's later entries, which this server lacks.
         let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
         if cause != .erased || !wantsErasures || sendsKey {
             let name = KeyName(scope: scope, key: key)

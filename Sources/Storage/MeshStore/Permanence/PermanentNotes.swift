@@ -8,7 +8,7 @@ internal import MeshRules
 /// No revocation, fork or rebuild affects that store.
 struct PermanentNotes {
     let notes: any NoteStore
-    /// An erasure lets its reader test guesses of the keys, so it is encrypted like the records.
+    /// Encrypts the notes, because an erasure's key hashes would let a reader test guessed keys.
     let cipher: StorageCipher?
 
     /// Returns the intact entries, and deletes the corrupt ones.

@@ -86,7 +86,7 @@ package struct PermanentRecords: Sendable {
         let touched: TouchedKeys = outcome.touched
         guard touched.touchesSystemScopes else { return }
         store.permanentSet.withLock { set in
-            // A revocation can remove copies, and close a site whose erasures then need some.
+            // A revocation can remove copies, or close a site, whose erasures then need copies.
             if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.isOfGroup) : [])
@@ -153,9 +153,9 @@ package struct PermanentRecords: Sendable {
         {
             return nil
         }
-        // A central server signs its own copies, and may recover those of a whole fleet. It keeps
-        // only the endorsements of revoked servers, which then count towards the set's limit
-        // and wait for their tokens.
+        // A central server endorses copies itself, so it drops a valid endorsement. That exempts a
+        // fleet's worth of copies from the limit on endorsed entries. If the endorser is revoked,
+        // the endorsement stays: the copy counts, and is republished only once its token arrives.
         if isCentral, let endorser,
             !store.revoked.contains(endorser)
         {
@@ -164,7 +164,7 @@ package struct PermanentRecords: Sendable {
         return entry
     }
 
-    /// A record that a log has held does not depend on its endorsement.
+    /// A retired endorsement invalidates only a record that has never arrived in its own log.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
         return entry.record.isValid(under: root)
@@ -196,7 +196,7 @@ package struct PermanentRecords: Sendable {
     }
 
     private func enforce(_ entries: [Entry]) {
-        // No commit has invalidated the cached tokens and policies for a copy.
+        // A copy arrives outside its own scope, so cached tokens and policies are still stale.
         defer { if entries.contains(where: { $0.arrival == nil }) { store.caches.invalidateAll() } }
         let added: [PermanentRecord] = entries.map(\.record)
         for scope in Set(added.filter { $0.kind == .erasure }.map(\.name.scope)) {

@@ -16,13 +16,13 @@ struct PermanentSet {
         var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
     }
 
-    /// Any server of a site can write token revocations. All other kinds need an operator's key.
-    /// The limit applies to each site. It also applies to all endorsed entries together, because a
-    /// stolen central server can invent sites.
+    /// Limits token revocations, the only kind that a server can write without an operator's key.
+    /// It applies to each site, and to all endorsed entries together, because a stolen central
+    /// server can invent sites.
     static let tokenRevocationsMax: Int = 65_536
-    /// A site keeps this many from one central server, so a stolen one leaves room for others.
+    /// A site's limit on entries per endorser, so that a stolen one cannot crowd out the others.
     static let endorsedAtSiteMax: Int = 4096
-    /// Each deletion of a note is a transaction.
+    /// One save deletes at most this many notes, because each takes a transaction.
     private static let deletionsPerSave: Int = 64
 
     private var entries: [Scope: [Digest: Entry]] = [:]
@@ -30,7 +30,7 @@ struct PermanentSet {
     private var order: [Scope: [Digest]] = [:]
     /// Changes whenever copies that were verified may have been lost, or `order` has shifted.
     private(set) var generation: Int = 0
-    /// The changes that the notes lack. A nil value is a deletion.
+    /// The changes that `PermanentNotes` has not stored yet. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
     private var changed: Set<Scope> = []
     /// The ids of the endorsed entries, by the certificate of their endorser.
@@ -64,7 +64,7 @@ struct PermanentSet {
         return total < Self.tokenRevocationsMax && (isCentral || share < Self.endorsedAtSiteMax)
     }
 
-    /// Adds a record, or lowers its arrival.
+    /// Adds a record. If it is known already, the earlier arrival position is kept.
     ///
     /// - Parameter isSaved: whether the entry comes from the notes.
     /// - Returns: whether the record is new.

@@ -11,10 +11,10 @@ struct RepublishSchedule {
     /// How long a site waits for a central server to write a lost record again by itself.
     private static let upstreamDelay: Duration = .seconds(10)
     private static let catchUpRetry: Duration = .seconds(2)
-    /// A pass shares its thread with anti-entropy.
+    /// Keeps a pass short, because it shares its thread with anti-entropy.
     private static let scopesPerPass: Int = 64
 
-    /// For how many of a scope's records, in the set's order, each target is known to have a copy.
+    /// For each scope and target, how many records (in insertion order) are known to be copied.
     var verified: [Scope: [RecordPlacement.Target: Int]] = [:]
     private var generation: Int = 0
     private var due: [Scope: Instant] = [:]

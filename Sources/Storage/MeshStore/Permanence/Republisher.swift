@@ -137,7 +137,7 @@ package final class Republisher: Sendable {
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missing.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
-        // A record that came only as a copy is not among those that peers are about to return.
+        // While peers resend the scope, check only records known from a copy. Peers lack those.
         let held: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.arrival == nil }
         let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(held)
@@ -170,11 +170,11 @@ package final class Republisher: Sendable {
         }
     }
 
-    /// Finds the records that no log holds, and the revocations of tokens that no log holds.
+    /// Finds the records that are in no log, and the orphans: revocations of unknown tokens.
     ///
-    /// The second kind is not spread, so revoking a stolen server removes the junk that it wrote.
-    /// One from a backup copy is exempt: its token may be at an offline site. If its endorser is
-    /// revoked, a central server waits for the token all the same.
+    /// Orphans are not republished, so revoking a stolen server removes the junk that it wrote. A
+    /// revocation known only from a copy is no orphan, because its token may be at an offline site.
+    /// A central server makes no such exception if the copy's endorser is revoked.
     private func inspect(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {

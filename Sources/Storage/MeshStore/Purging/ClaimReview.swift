@@ -10,7 +10,7 @@ internal import MeshTrust
 /// Purge lists name the records that retention removes, and are lost if their author is revoked. A
 /// `PurgeClaim` is a site server's request to list such records again.
 struct ClaimReview {
-    /// A stolen server may have written any number of claims, and retention has to go on.
+    /// Limits one run, so that a flood of claims from a stolen server cannot stall retention.
     private static let claimsPerRun: Int = 256
     private static let retryMin: Duration = .seconds(2)
     private static let retryMax: Duration = .seconds(3600)
@@ -22,9 +22,8 @@ struct ClaimReview {
     let hasLostCentre: Bool
     let pause: () throws -> Void
 
-    /// - Parameter home: the site's `_status` scope.
     /// - Returns: when to look at the remaining claims again; nil if there are none.
-    /// - Throws: An overflow of one claim's list only after the other claims are answered.
+    /// - Throws: if a purge list overflows, but only after the other claims are reviewed.
     func run(in statusScope: Scope) throws -> Duration? {
         let states: [KeyState] = try store.list(
             statusScope, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)

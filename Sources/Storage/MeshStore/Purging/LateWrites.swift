@@ -21,7 +21,8 @@ package struct LateWrites {
             policies.versions.map(\.record.body), root: store.identity.root
         ).first
         let droppedAt: FeedPosition = store.permanent.arrival(of: drop, among: policies)
-        // A log arrives in order, and whatever supersedes a late write is late too.
+        // Check only each log's last record: logs arrive in order, and whatever supersedes a late
+        // write is late too.
         return try store.read { snapshot in
             try snapshot.scopes().filter { $0.namespace == namespace }.first { scope in
                 try snapshot.heads(in: scope, limit: .max).contains { log, head in

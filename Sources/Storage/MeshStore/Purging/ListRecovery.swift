@@ -35,7 +35,7 @@ struct ListRecovery {
         return [claimDelay, rule.hold].first { $0 > elapsed }.map { $0 - elapsed } ?? rule.interval
     }
 
-    /// A surviving central server usually lists the same entries within this time.
+    /// A site waits this long before it claims, as another central server usually relists first.
     private var claimDelay: Duration { rule.hold / 10 }
     private var barriers: PurgeBarriers { store.purging.barriers }
 
@@ -74,7 +74,7 @@ struct ListRecovery {
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
-        // The claims of other servers may wait for this one to vouch for its own records.
+        // Claim this server's own records first, because others' claims may need its confirmation.
         let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
         let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
         try writer.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])

@@ -52,8 +52,8 @@ package struct PurgeJobs: Sendable {
         ScopeLists(of: scope, try listRecords(of: scope))
     }
 
-    /// The last dot in each log of the expired entries that had future timestamps. An erasure needs
-    /// these, because its time limit does not cover such entries.
+    /// Finds the expired entries whose timestamps were in the future, and returns each log's last.
+    /// An erasure covers records up to a timestamp, so it has to name these separately.
     package func misdatedDots(in scope: Scope) throws -> [Dot] {
         let misdated: DotSet = try lists(of: scope).misdated
         if misdated.isEmpty { return [] }

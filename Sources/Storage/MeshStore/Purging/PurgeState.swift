@@ -7,7 +7,8 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// What a store keeps in memory about retention and erasure.
+/// The in-memory state of retention and erasure: the erasures and policies in force, the work that
+/// awaits the `Purger`, and the horizon, before which the change feed has forgotten deletions.
 package final class PurgeState: Sendable {
     /// Why a central server cannot extend the purge lists, which name the records to remove.
     package enum Obstacle: Hashable, Sendable {
@@ -65,7 +66,6 @@ package final class PurgeState: Sendable {
         try serialQueue.sync(execute: work)
     }
 
-    /// The erasures that are in force.
     package var erasures: [Scope: ErasureSet] { erasureSets.withLock { $0 } }
 
     /// The dropped namespaces, each with the policy that dropped it.
@@ -84,7 +84,7 @@ package final class PurgeState: Sendable {
         position > .beginning && position < horizon
     }
 
-    /// Whether the horizon has passed a connected consumer, which began when it was at `start`.
+    /// Whether the horizon has overtaken a consumer. `start` was the horizon when it connected.
     package func isBeforeHorizon(_ position: FeedPosition, since start: FeedPosition) -> Bool {
         horizon != start && isBeforeHorizon(position)
     }

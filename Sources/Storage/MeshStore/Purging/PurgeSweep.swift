@@ -77,7 +77,8 @@ struct PurgeSweep {
         return parts
     }
 
-    /// Restores the rows that were hidden for lists which a revocation has cut off.
+    /// Restores the hidden rows that are no longer listed, because the list's author was revoked.
+    /// Values in `barrier` stay hidden.
     func restoreUnlisted(except barrier: DotSet) throws {
         let hider = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
         var reads = ReadSet()

@@ -30,7 +30,6 @@ package struct Purger: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
-    /// Caches the times at which central servers were revoked.
     private var centreRevocations: [UInt64]?
     private var next = Timer(start: 0, wait: .zero)
     private var discards: Timer = Timer(start: 0, wait: .zero)
@@ -115,7 +114,8 @@ package struct Purger: Sendable {
         ).run(in: scope)
     }
 
-    /// A successor may lack the certificate of its predecessor, so an unknown server counts too.
+    /// Returns the times at which central servers were revoked. An unknown server counts as
+    /// central, because a replacement may lack its predecessor's certificate.
     private func readCentreRevocations() throws -> [UInt64] {
         guard store.identity.certificate.ticket.isCentral else { return [] }
         return try store.allRevocations().filter { revocation in

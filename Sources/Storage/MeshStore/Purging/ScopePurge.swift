@@ -53,7 +53,7 @@ struct ScopePurge {
         let before = progress
         let recovery = ListRecovery(
             writer: writer, scope: scope, rule: rule(at: store.milliseconds), pause: pause)
-        // A site whose disk is full cannot write its claim, but its sweep frees space.
+        // Defer a failure here. On a full disk, the sweep must still run to free space.
         let recovered: Result<Duration, any Error> = Result {
             let wait: Duration = try recovery.run(&ledger.value, revokedCentres: revokedCentres)
             try ledger.save(with: writer.purges)
@@ -93,7 +93,7 @@ struct ScopePurge {
             writer: writer, scope: scope, rule: try withTimeline(rule, evidence),
             lists: try writer.purges.lists(of: scope),
             scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
-        // A shop may be switched off at the hour at which rounds fall due.
+        // A site may be offline whenever a round is due, so wait up to one more interval for it.
         let mayWait = progress.listing.remaining(
             of: rule.interval * 2, now: evidence.now, input: input)
         do {
@@ -152,7 +152,7 @@ struct ScopePurge {
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
-        // Lists can be lost before the first sweep of an upgraded server has filled its ledger.
+        // Check after any revocation, as a just-upgraded server has no ledger to show a lost list.
         if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }
@@ -162,9 +162,9 @@ struct ScopePurge {
             {
                 return min(rule.interval, Self.catchUpRetry)
             }
-            // A consumer from another server may have missed tombstones that never came here.
+            // Invalidate old cursors: their consumers may need tombstones that never arrived here.
             if let period = rule.retention.period {
-                // The query index catches up in a pause, and so stays ahead of the horizon.
+                // Pause first, so that the query index can catch up and keep a valid cursor.
                 try pause()
                 try writer.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
             }

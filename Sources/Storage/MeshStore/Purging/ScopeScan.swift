@@ -9,7 +9,6 @@ struct ScopeScan {
     /// A row could not be read. It is being fetched again, and the scan has to be repeated.
     struct Incomplete: Error {}
 
-    /// The rows of a range of a log.
     struct Page {
         let range: ClosedRange<UInt64>
         let rows: [StoredRow]
@@ -25,7 +24,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The logs that have a head here, in order.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// The last sequence number of each log that a lineage summary lists.
+    /// Where the logs of nodes' earlier writer generations end, according to summary commits.
     let summarised: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 

@@ -8,7 +8,8 @@ internal import Synchronization
 
 /// Tracks whether the scopes that decide access are complete: tokens, revocations and policies.
 ///
-/// It collects the evidence from anti-entropy. `CatchUp` decides what follows from it.
+/// A new, restored or rebuilt database may lack some, and so accept a revoked token. This type
+/// collects evidence from anti-entropy, and `CatchUp` decides what follows from it.
 package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()
@@ -29,7 +30,6 @@ package struct AccessScopes {
     /// Everything that the database may lack.
     package var missing: MissingRecords { catchUp.missing(after: rebuilds) }
 
-    /// The scopes that wait for confirmation.
     package var unconfirmed: [Scope] {
         let (catchUp, rebuilds) = (catchUp, rebuilds)
         return [NamespacePolicy.scope, Revocation.scope, tokens].filter {
@@ -40,13 +40,13 @@ package struct AccessScopes {
     /// Whether the database is new or restored, and has not caught up with a peer since.
     package var isNewOrRestored: Bool { catchUp.isNewOrRestored }
 
-    /// Whether an unknown token is invalid.
+    /// True if no token can be missing here, so that an unknown one can be rejected as invalid.
     package var hasAllTokens: Bool { catchUp.isComplete(tokens, after: rebuilds) }
 
-    /// Whether an unknown namespace does not exist.
+    /// True if no policy can be missing here, so that an unknown namespace does not exist.
     package var hasAllPolicies: Bool { catchUp.isComplete(NamespacePolicy.scope, after: rebuilds) }
 
-    /// Whether a stored token may be accepted. Its revocation, or its author's, may be missing.
+    /// False while this server may lack the revocation of a stored token, or of its author.
     package func mayAcceptTokens(uptime: Duration) -> Bool {
         let (catchUp, rebuilds) = (catchUp, rebuilds)
         return catchUp.isUsable(tokens, after: rebuilds, uptime: uptime)
@@ -110,7 +110,7 @@ package struct AccessScopes {
     ) throws -> CatchUp.Evidence? {
         guard let isEqual = try agreement.isEqual(scope, in: index) else { return nil }
         guard isEqual else { return .differs }
-        // Two new servers of a site agree with each other before either has met the centre.
+        // Agreement counts only with policies present, as two empty new servers would agree too.
         let policies = NamespacePolicy.scope
         if try index.trie(of: policies).states.isEmpty { return .unknown }
         return try agreement.isEqual(policies, in: index) == false ? .unknown : .confirmed

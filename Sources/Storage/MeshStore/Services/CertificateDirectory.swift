@@ -10,7 +10,6 @@ internal import Synchronization
 package struct CertificateDirectory: Sendable {
     let store: StoreReader
 
-    /// The in-memory part of the directory.
     final class Cache: Sendable {
         /// This node's certificates; each enrolment adds one.
         fileprivate let own: Mutex<[Certificate]>
@@ -58,7 +57,7 @@ package struct CertificateDirectory: Sendable {
             if try stored(of: certificate.node).contains(certificate) { return }
             throw refusal
         }
-        // This is only a hint, by which the next start links with the same user of the ticket.
+        // If two nodes share an enrolment ticket, this hint makes the next start pick the same one.
         store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.save(certificate)

@@ -17,7 +17,8 @@ package struct CopyNote {
 
     package init(_ store: StoreReader) { self.store = store }
 
-    /// - Parameter origin: replaces the copy ID for counter rights, because it survives `chown`.
+    /// - Parameter origin: identifies this copy of the data directory. If given, it is used instead
+    ///   of the store's copy ID, which even a `chown` would change.
     package func identify(origin: String?, isFirstStart: Bool) {
         store.process.setOriginID(origin.map { SeriesAllocator.hash($0) })
         if isFirstStart { store.rights.apply(.firstStart) }

@@ -4,7 +4,7 @@ package import MeshCore
 
 /// How far the centre has confirmed each log, so that a restart can count the undelivered records.
 package struct DeliveryNotes: Sendable {
-    /// Each removal takes a transaction, and a start waits for them.
+    /// Limits one call of `remove`, because each removal is a transaction that delays the start.
     private static let removalsMax: Int = 64
 
     private let notes: any NoteStore

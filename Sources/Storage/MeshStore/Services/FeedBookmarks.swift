@@ -53,7 +53,6 @@ package struct ConsumerStart: Sendable {
     /// The checkpoint from another server, and the end of this feed when the consumer brought it.
     fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
 
-    /// Starts with the changes after a position.
     package init(at position: FeedPosition) { self.position = position }
 
     /// Returns nil if the consumer needs no event for an entry.
@@ -91,7 +90,7 @@ package struct ConsumerStart: Sendable {
 package struct FeedBookmarks: Sendable {
     let store: StoreReader
 
-    /// The count that `make` takes as `since`.
+    /// How often reads have found corruption. Take it before reading, and pass it to `make`.
     package var corruptReads: Int { store.corruptionEvents }
 
     /// Creates the bookmark for a feed position; nil if the feed has later entries.
@@ -175,7 +174,7 @@ package struct FeedBookmarks: Sendable {
             ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
 
-    /// Checks a cursor of either feed. `isOwn` says whether this server issued it.
+    /// Checks whether a consumer's cursor is usable. `isOwn` says whether this server issued it.
     func validity(
         of position: FeedPosition, in epoch: [UInt8], isOwn: Bool
     ) throws -> ScopeProgress.Cursor {

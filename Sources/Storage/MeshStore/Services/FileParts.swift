@@ -7,7 +7,8 @@ internal import MeshRules
 /// Reads the hidden records of the files in one scope. Every method reads the database.
 ///
 /// A file's visible record is its head. Each upload attempt writes a separate copy of the content,
-/// which consists of chunks and a marker record.
+/// which consists of chunks and a marker record. For garbage collection, this type also finds
+/// copies without a head, and heads without a copy.
 package struct FileParts: Sendable {
     /// A copy that no live head needs.
     package struct Orphan: Hashable, Sendable {
@@ -26,7 +27,6 @@ package struct FileParts: Sendable {
         package let collectors: Set<NodeID>
     }
 
-    /// What one page of markers reveals.
     package struct Page: Sendable {
         package var orphans: [Orphan] = []
         package var bareHeads: [BareHead] = []
@@ -100,7 +100,7 @@ package struct FileParts: Sendable {
                     page.bareHeads.append(found)
                 }
             }
-            // A head that could not be read is not absent.
+            // A corrupt head would make its copy look like an orphan.
             guard snapshot.corruptItems.isEmpty else { throw StoreError.repairing(scope) }
             if markers.count == Self.markersPerRead { page.next = markers.last?.key }
             return page

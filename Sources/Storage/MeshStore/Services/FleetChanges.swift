@@ -32,7 +32,6 @@ package struct FleetChanges: Sendable {
         scope.isOfGroup && state.withdraws(scope, from: store.identity.certificate.ticket)
     }
 
-    /// The write that stores a verified change.
     package func request(for change: FleetChange) throws -> WriteRequest {
         let write = Write(
             .put, try RecordKey("\(change.id)"), contentType: FleetChange.contentType,
@@ -109,7 +108,6 @@ package struct FleetChanges: Sendable {
 
     // MARK: Receipts
 
-    /// Where the servers of a site write their receipts.
     package static func receiptScope(of site: String) -> Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
     }

@@ -37,7 +37,7 @@ package struct IncidentLog: Sendable {
         store.process.changeFindings(change)
     }
 
-    /// Takes over what the last process may not have published.
+    /// Loads the findings (detected problems) that the last process may not have published.
     package func loadFindings() throws {
         let bytes: [UInt8] = try store.read { try $0.metadata(Findings.metadataKey) } ?? []
         let saved: Findings = try Findings(stored: bytes, now: store.milliseconds)

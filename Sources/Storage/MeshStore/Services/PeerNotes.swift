@@ -18,7 +18,6 @@ package struct PeerNotes: Sendable {
         try notes.put(.address, node.array, value: Array(address.description.utf8))
     }
 
-    /// The last known address of each node.
     package func addresses() throws -> [NodeID: Address] {
         try byNode(.address).compactMapValues { Address(String(decoding: $0, as: UTF8.self)) }
     }
@@ -28,7 +27,6 @@ package struct PeerNotes: Sendable {
         try notes.put(.departure, node.array, value: message)
     }
 
-    /// The leave messages of the nodes that have left.
     package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
 
     /// Stores which node used a ticket, unless another node used it first.
@@ -44,7 +42,6 @@ package struct PeerNotes: Sendable {
         return Dictionary(pairs, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Stores each node's latest status report with its age.
     package func save(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
         try notes.put(
             .report,
@@ -57,7 +54,6 @@ package struct PeerNotes: Sendable {
             })
     }
 
-    /// The stored status reports with their current ages.
     package func reports() throws -> [NodeID: (bytes: [UInt8], age: Duration)] {
         let now = wallMilliseconds()
         return try byNode(.report).compactMapValues { value in

@@ -63,7 +63,8 @@ package struct RepairGate: Sendable {
         for scope in scopes { try requireComplete(scope) }
     }
 
-    /// Writes unless a condition would be decided by a key's absence. Reads no disk.
+    /// Submits a write, but refuses one whose condition could be decided by a key that a rebuild
+    /// has lost and peers have not yet resent. Does no I/O.
     func write(
         _ request: WriteRequest, to queue: WriterQueue,
         done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void

@@ -124,7 +124,6 @@ package struct Revocations: Sendable {
             })
     }
 
-    /// The valid revocations among the replicated records.
     private func replicatedRevocations() throws -> [Revocation] {
         try documents(in: Revocation.scope).compactMap { record in
             try? Revocation(decoding: record.record.body, root: store.identity.root)

@@ -9,13 +9,15 @@ internal import Synchronization
 
 /// Tracks which servers may use the rights to decrement bounded counters.
 ///
-/// It holds the `RightsDirectory` for transactions, and stores the records that change it:
-/// releases, which give an absent server's rights to another, and handovers between running
+/// Each server may decrement only by its share of a counter's value. This type holds the
+/// `RightsDirectory` for transactions, and stores the records that change it. A *release* lets
+/// another server use an absent one's share, and a *handover* moves a share between running
 /// servers.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
-    /// The note holds the version 1, and then node IDs.
+    /// Names the local note that lists the former servers whose rights this one has inherited. Its
+    /// value is a format byte (1), followed by 32-byte node IDs.
     private static let inheritedNote: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
@@ -37,7 +39,7 @@ package struct RightsRegistry: Sendable {
     /// Counts the counters of this site, and the shared ones, in which some servers have a share.
     ///
     /// - Parameters:
-    ///   - groups: for each of those servers, the name under which its counters are counted.
+    ///   - groups: maps the short ID of each such server to its key in the result.
     ///   - limit: the search ends after about this many counters.
     package func countCounters(
         by groups: [UInt64: UInt64], examining limit: Int
@@ -147,7 +149,7 @@ package struct RightsRegistry: Sendable {
             scope: scope, writes: [Write(.put, key, contentType: "", body: share.encoded)])
     }
 
-    /// Each writer has its own key, so a late write never supersedes a higher serial.
+    /// Each giver has its own key, so that a late write cannot supersede a newer handover.
     private static func key(of share: ShareCustody) -> String {
         "\(commonPrefix)custody/\(share.owner)/\(share.giver)"
     }
@@ -220,7 +222,7 @@ package struct RightsRegistry: Sendable {
 }
 
 extension KeyState {
-    /// The cells of a counter, with their writers.
+    /// Each writer's contribution (cell) to a counter.
     package var cells: [(node: NodeID, cell: CounterCell)] {
         stored.filter { $0.merge == .counter }.compactMap { version in
             CounterCell(version.record).map { (version.dot.author.node, $0) }

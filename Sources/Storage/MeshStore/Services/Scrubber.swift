@@ -6,13 +6,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// The result of one step of a scrub.
 package struct ScrubStep: Sendable {
     /// The next cursor, which is `.beginning` after a complete pass.
     package let next: ScrubCursor
     /// The bytes that were read, for rate limiting.
     package let byteCount: Int
-    /// The number of corrupt items.
     package let corruptCount: Int
 }
 
