@@ -6,6 +6,8 @@ import MeshReplication
 import MeshTesting
 import Testing
 
+/// A checkpoint records how far a change-feed consumer has read each log. If there are too many
+/// logs to list, it stores checksums of hash buckets, which the next server matches with its logs.
 @Suite struct `A feed checkpoint with logs compacted into checksums` {
     private let orders = Scope("orders@site/s1")!
     private let node: NodeID = TestMesh.bytes(1, 1)

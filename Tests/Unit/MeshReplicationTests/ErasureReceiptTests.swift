@@ -4,6 +4,8 @@ import MeshCore
 import MeshReplication
 import Testing
 
+/// A receipt reports which erasures (orders to destroy keys) a server has carried out. It lists the
+/// 16 newest by ID and covers the older ones with one hash, so the cases straddle that boundary.
 @Suite struct ErasureReceiptTests {
     private let all = (0..<40).map { Hex.encode([UInt8](repeating: $0, count: 16)) }
 

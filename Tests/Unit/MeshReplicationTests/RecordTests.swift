@@ -72,6 +72,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 
     @Test func `is refused if its context is not sorted`() throws {
         var bytes = try record(context: 2).encoded
+        // The context follows the kind, timestamp, key, field name and count. A dot has 41 bytes.
         let start = 1 + 8 + 2 + 3 + 1 + 1
         let (first, second) = (
             Array(bytes[start..<start + 41]), Array(bytes[start + 41..<start + 82])
@@ -90,6 +91,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 }
 
+/// A Merkle proof keeps a commit's records verifiable after others of them have been dropped.
 @Suite struct `A commit's proof` {
     private func ids(_ count: Int) -> [Digest] {
         (0..<count).map { TestMesh.bytes(UInt8($0 & 255), UInt8($0 >> 8)) }
@@ -179,6 +181,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         var snapshots: [Writer?] = Array(repeating: nil, count: count)
         for number in 0..<writes {
             let index = Int(generator.next() % UInt64(count))
+            // One step in eight takes a snapshot, and one in eight restores it.
             switch generator.next() % 8 {
             case 0: snapshots[index] = writers[index]
             case 1:
@@ -356,6 +359,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
             compact.append(try Record.compacted(try record(seen, 10), &table))
             size = compact.last?.count ?? 0
         }
+        // Each of the 20 authors shrinks from 40 bytes to an index of one byte.
         #expect(try record(seen, 10).count - size == 20 * 39)
         var writer = WireWriter()
         table.encode(to: &writer)

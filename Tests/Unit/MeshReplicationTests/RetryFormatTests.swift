@@ -4,7 +4,10 @@ import MeshCore
 import MeshReplication
 import Testing
 
-/// The bytes are written from the articles `RecordFormat` and `CounterFormat`.
+/// Checks the encoding of the record extensions with which servers correct a request that two of
+/// them applied: the request's fingerprint (tag 130), the mark of a value that was written again
+/// (131), and a cancelled duplicate increment (132). The expected bytes follow the articles
+/// `RecordFormat` and `CounterFormat`.
 @Suite struct `The record extensions for retries` {
     private func u64(_ value: UInt8) -> [UInt8] { [value, 0, 0, 0, 0, 0, 0, 0] }
 

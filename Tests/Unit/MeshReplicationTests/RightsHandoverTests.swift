@@ -55,6 +55,7 @@ import Testing
             var known: [[ShareCustody]] = [[], [], []]
             var amounts: [Int64] = []
             for step in 0..<115 {
+                // 100 steps with random stops, links and deliveries, then 15 without faults.
                 let isCalm: Bool = step >= 100
                 let index: Int = isCalm ? step % 3 : .random(in: 0..<3, using: &random)
                 let arrived = known.joined().filter { _ in isCalm || .random(using: &random) }
@@ -121,11 +122,13 @@ import Testing
     }
 
     @Test func `overrides a release of the owner, and yields to one of the holder`() {
+        // b has borrowed c's share, and both are unreachable. Releasing c gives a nothing.
         let share = ShareCustody(of: c, serial: 2, from: b, to: b)
         var heir: RightsDirectory = directory(at: a, [share], unreachable: [b, c])
         #expect(Set(heir.blockers.values) == [CounterCell.Transfer.shortID(of: b)])
         heir.apply(.released([c]))
         #expect(spendable(at: a, heir) == 1)
+        // Releasing b gives a the share of b at once, but that of c only after it has caught up.
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
         #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)

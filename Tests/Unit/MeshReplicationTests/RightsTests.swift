@@ -5,6 +5,8 @@ import MeshReplication
 import MeshTesting
 import Testing
 
+/// A server gains *rights* by adding to a counter, may transfer them, and subtracts only its own.
+/// That keeps the counter from going negative. Each server records its changes in its own *cell*.
 @Suite struct `The rights to decrement a bounded counter` {
     /// A server with the cells that it knows, its own among them.
     private struct Server {
@@ -39,6 +41,7 @@ import Testing
             for step in 0..<400 {
                 let (one, other) = (Int(random.next() % 4), Int(random.next() % 4))
                 let amount = Int64(1 + random.next() % 5)
+                // 0 adds stock, 1 transfers rights, 2 replicates a cell, and the rest sell.
                 switch random.next() % 5 {
                 case 0:
                     servers[one].add(step, amount)
@@ -81,6 +84,7 @@ import Testing
     }
 }
 
+/// A server that lacks rights for a write asks their holders. Here three servers hold five each.
 @Suite struct `The search for rights` {
     private let scope = Scope("stock@site/s1")!
     private let nodes: [NodeID] = (1...3).map { TestMesh.bytes(UInt8($0), UInt8($0)) }

@@ -5,20 +5,24 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// Three servers of a shop and two central ones, whose cells reach each other in any order.
-/// `stock` counts the goods independently of the cells.
+/// A model of one stock counter at three servers of a shop (0 to 2) and two central ones (3 and 4).
+///
+/// Each server may sell only its share of the stock, called its *rights*. It records its changes in
+/// its own *cell* of the counter, and cells reach the other servers in any order.
 private struct Shop {
     static let sellers: Range<Int> = 0..<3
     private static let scope = Scope("stock@site/s1")!
     private static let policy = NamespacePolicy(audience: .site, writers: .site, merge: .counter)
 
+    /// The true number of goods, counted independently of the cells.
     var stock: Int64 = 0
     private var random: SeededGenerator
     private let key: RecordKey
     private var authors: [Author] = []
+    /// For each server, the latest cell that it has received from each server.
     private var known: [[Int: CounterCell.Authored]] = Array(repeating: [:], count: 5)
     private var dead: Int?
-    /// The servers that have learnt of the dead server's release.
+    /// The servers that know that an operator has reassigned (released) the dead server's rights.
     private var informed: Set<Int> = []
 
     init(seed: UInt64) throws {
@@ -57,13 +61,15 @@ private struct Shop {
         directory(at: server).spread(in: Self.scope, under: Self.policy)
     }
 
-    /// The server's cap by the counter's value is left out, because it could hide a fault.
+    /// A real server also caps this at the counter's value. That is omitted, as it could hide bugs.
     func spendable(at server: Int) -> Int64 {
         server == dead ? 0 : max(0, rights(at: server).of(authors[server].node))
     }
 
     var totalSpendable: Int64 { authors.indices.reduce(0) { $0 + spendable(at: $1) } }
 
+    /// Adds an amount to a server's cell as the store would: a sale first claims inherited rights,
+    /// and a delivery spreads its new rights over the shop.
     mutating func write(
         _ amount: Int64, at server: Int, id: UInt64? = nil, giving: [CounterCell.Transfer] = []
     ) throws {
@@ -90,6 +96,9 @@ private struct Shop {
         informed = Set(Self.sellers)
     }
 
+    /// Performs one random action at a random server. Of the twelve outcomes, 0 is a delivery, 1–2
+    /// a sale, 3–4 a transfer of rights, 5 a rebalancing, 6 news of the dead server, and 7 a
+    /// possible crash or restart. All others replicate one cell.
     mutating func step() throws {
         let (server, other, amount) = (draw(5), draw(5), Int64(1 + draw(6)))
         guard server != dead else { return }
@@ -116,8 +125,8 @@ private struct Shop {
         }
     }
 
-    /// Kills a server or revives the dead one, under the documented conditions for releasing
-    /// rights.
+    /// Kills a server or revives the dead one. As the manual requires for reassigning rights, the
+    /// dead server's last sales reach its peers, and it catches up with them before it sells again.
     private mutating func killOrRevive(_ server: Int) {
         informed = []
         guard let returning = dead else {
@@ -134,7 +143,10 @@ private struct Shop {
     }
 }
 
+/// Runs random histories of `Shop`, to check that no item can be sold twice or becomes unsellable.
 @Suite struct `A site's rights to decrement a stock counter` {
+    /// What follows the first delivery: nothing, a retry of it at a second server, or a decrement
+    /// that ignores rights. The last two can leave a server with negative rights.
     enum Beginning: CaseIterable { case plain, retriedAddition, writeOff }
 
     @Test(arguments: Beginning.allCases)

@@ -12,6 +12,8 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     Author(node: TestMesh.bytes(node, 0), generation: WriterGeneration(generation))
 }
 
+/// In anti-entropy, two peers compare hashes of their scopes, then of each author's log, and then
+/// of ranges within a log, to find missing records. These suites run it on fake indexes.
 @Suite struct `An anti-entropy message` {
     @Test func `survives an encoding round trip`() throws {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
@@ -47,6 +49,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `is refused if it claims four billion entries`() {
+        // The tag of `leaves`, a scope index, a six-byte log tag, and the count as a varint.
         let bytes: [UInt8] = [7, 0, 1, 2, 3, 4, 5, 6, 0xff, 0xff, 0xff, 0xff, 0x0f]
         #expect(throws: WireError.self) { try SyncTurn(decoding: bytes) }
     }
@@ -242,6 +245,8 @@ private struct ManyScopes: RecordIndex {
     }
 }
 
+/// A server pauses a log that it cannot ingest at present. `compare` runs a round between two
+/// servers that have the log up to the given sequence numbers.
 @Suite struct `A log that one side has paused` {
     private func compare(
         _ mine: UInt64, _ theirs: UInt64, paused: Bool, pausedAtPeer: Bool

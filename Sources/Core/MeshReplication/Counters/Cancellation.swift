@@ -19,7 +19,6 @@ package struct Cancellation: Hashable, Sendable {
         /// How many increments that generation had applied.
         package let count: UInt64
 
-        /// Identifies the state of a cell's entry.
         package init(_ entry: CounterCell.Entry, of node: NodeID) {
             self.init(
                 node: CounterCell.Transfer.shortID(of: node), generation: entry.generation,
@@ -37,7 +36,6 @@ package struct Cancellation: Hashable, Sendable {
 
     /// The state that must be present for the cancellation to hold.
     package let witness: Witness
-    /// The sum of the cancelled increments.
     package let amount: Int64
 
     /// Reads a record's cancellations; a malformed list counts as empty.
@@ -70,8 +68,8 @@ package struct Cancellation: Hashable, Sendable {
         return Extensions([Extensions.Field(tag: tag, bytes: writer.bytes)])
     }
 
-    /// Shortens a list, oldest first, to `countMax`. An entry merges into the next one of the same
-    /// node, so that a revocation errs towards counting twice; without one, the oldest is dropped.
+    /// Shortens a list to `countMax` by merging an old entry into a later one for the same node. A
+    /// revocation then errs towards counting twice. If none can merge, the oldest is dropped.
     static func compacted(_ list: [Cancellation]) -> [Cancellation] {
         var list = list
         while list.count > countMax {

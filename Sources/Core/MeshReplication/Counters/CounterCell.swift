@@ -75,9 +75,9 @@ package struct CounterCell: Hashable, Sendable {
     /// One entry per generation. The last belongs to the generation that wrote the cell.
     package var entries: [Entry]
 
-    /// What the node has subtracted as duplicates, oldest first. A record extension holds them.
+    /// The duplicate increments that the node has cancelled, oldest first. Stored in an extension.
     package internal(set) var cancellations: [Cancellation] = []
-    /// What the node has taken over from other servers. A record extension holds them.
+    /// The rights that the node has taken over from other servers. Stored in an extension.
     var claims: [RightsClaim] = []
 
     package init(_ entries: [Entry]) { self.entries = entries }
@@ -90,7 +90,6 @@ package struct CounterCell: Hashable, Sendable {
         claims = RightsClaim.list(in: record.extensions)
     }
 
-    /// The record that holds the cell.
     package func record(_ key: RecordKey, stamp: HybridTime, adding field: Extensions.Field? = nil)
         -> Record
     {
@@ -239,7 +238,7 @@ package struct CounterCell: Hashable, Sendable {
         return mine.filter { $0.value > 0 } == theirs.filter { $0.value > 0 }
     }
 
-    /// How many increments are new since some earlier cells of its node, but are not listed.
+    /// Counts the increments added since the node's `earlier` cells whose IDs are no longer listed.
     package func unlistedCount(since earlier: [CounterCell]) -> Int {
         let states = earlier.flatMap(\.entries)
         return entries.reduce(0) { sum, entry in

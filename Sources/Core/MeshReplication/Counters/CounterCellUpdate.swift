@@ -4,7 +4,6 @@ package import MeshCore
 
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
 extension CounterCell {
-    /// A cell together with its author.
     package struct Authored: Sendable {
         package let author: Author
         package let cell: CounterCell
@@ -84,7 +83,8 @@ extension CounterCell {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
-    /// Takes the later state of each generation, but for `generation` only a state that it wrote.
+    /// Merges two cells by taking the later state of each generation. For the current `generation`,
+    /// a state counts only if that generation wrote it.
     private func joining(_ other: Authored, keeping generation: WriterGeneration) -> CounterCell {
         var all = self
         all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }

@@ -3,13 +3,13 @@
 package import MeshCore
 internal import MeshTrust
 
-/// What anti-entropy with one peer has shown about the scopes that determine `CounterRights`.
+/// Tracks whether anti-entropy has fetched all counter records that one peer has.
 ///
-/// A server whose database may be outdated uses it to tell when it can safely decrement again.
+/// A server with an outdated database could overdraw a bounded counter, so it waits for this.
 package struct CounterComparison: Sendable {
     /// The counter scopes that both servers may hold.
     package let counters: Set<Scope>
-    /// The scopes that say which counters exist and who holds each share.
+    /// The system scopes that say which counters exist and which servers may decrement them.
     private let basis: Set<Scope>
     /// The scopes in which this server has all that the peer had.
     package var complete: Set<Scope>
@@ -22,6 +22,7 @@ package struct CounterComparison: Sendable {
         self.complete = complete
     }
 
+    /// The scopes for which `confirms` is true.
     package var confirmed: Set<Scope?> { Set<Scope?>(counters.map { $0 } + [nil]).filter(confirms) }
 
     /// Whether this server has caught up with the peer in a scope, or in all of them for nil. A

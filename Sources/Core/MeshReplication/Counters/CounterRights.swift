@@ -10,7 +10,6 @@ package import MeshCore
 /// et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants",
 /// 2015).
 package struct CounterRights: Sendable {
-    /// A server and its rights.
     package struct Holder: Hashable, Sendable {
         package let shortID: UInt64
         package let amount: Int64
@@ -20,6 +19,7 @@ package struct CounterRights: Sendable {
         }
     }
 
+    /// Says which servers take over the rights of those that are gone, stopped or unreachable.
     private let succession: RightsSuccession
     /// The balances that the cells show.
     private let recorded: [UInt64: Int128]
@@ -38,8 +38,9 @@ package struct CounterRights: Sendable {
         if succession.chargesDebts { chargeDebts() }
     }
 
-    /// A server is in debt if it subtracted without a floor, or spread an addition that proved to
-    /// be a duplicate. The order is fixed, so no sale can move a charge to another holder.
+    /// Deducts negative balances (debts) from the positive ones. A debt arises if a server
+    /// subtracts without a floor, or gives away the rights of an addition that proves to be a
+    /// duplicate. Holders are charged in order of ID, so no sale can move a charge to another one.
     private mutating func chargeDebts() {
         // Bounded: 128 bits hold the sum of far more amounts than a key has.
         var debt: Int128 = balances.values.reduce(0) { $0 - min(0, $1) }
@@ -100,7 +101,7 @@ package struct CounterRights: Sendable {
         return shortID == succession.suspended ? 0 : amounts[shortID].map(Self.clamped) ?? 0
     }
 
-    /// The balances, with those of released servers at their heir. They pass only one step.
+    /// The balances after each absent server's rights pass to its heir, but not to that one's heir.
     private var amounts: [UInt64: Int128] {
         var amounts: [UInt64: Int128] = balances
         for released in succession.heirs.keys { amounts[released] = nil }
@@ -110,7 +111,7 @@ package struct CounterRights: Sendable {
         return amounts
     }
 
-    /// What a server has to claim before it spends or gives anything, by previous holder.
+    /// The rights that a server has inherited, by previous holder. It must claim them before use.
     package func inherited(by node: NodeID) -> [Holder] {
         let own: UInt64 = CounterCell.Transfer.shortID(of: node)
         guard own != succession.suspended else { return [] }
@@ -122,8 +123,8 @@ package struct CounterRights: Sendable {
     /// Whether a server has ever written the counter or received rights to it.
     func mentions(_ shortID: UInt64) -> Bool { recorded[shortID] != nil }
 
-    /// How much of a transfer would only move the giver's charge to the receiver or pay its debt.
-    /// The giver adds this, or the receiver could spend nothing of the transfer.
+    /// The amount that a giver must add to a transfer, because `chargeDebts` would deduct it from
+    /// the receiver or it would pay off the receiver's own debt.
     package func surcharge(from giver: NodeID, to receiver: NodeID) -> Int64 {
         let source: UInt64 = CounterCell.Transfer.shortID(of: giver)
         let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)

@@ -7,7 +7,6 @@ package enum CounterSpecification {
     /// The greatest magnitude of an increment, a total or a value. JSON parsers represent it
     /// exactly.
     package static let amountMax = StrictJSON.integerMax
-    /// The maximum number of writer generations in a cell.
     package static let generationsMax = 2048
     /// How many of its latest increments a cell lists, to detect duplicates.
     package static let recentMax = 64

@@ -57,8 +57,8 @@ package struct DuplicateIncrements: Sendable {
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
         if lost.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(lost) }
-        // Refilling a database replays duplicates that were settled long ago. For a new one of an
-        // earlier generation, the rival cancels when it receives the cell that listed it.
+        // A restored database receives duplicates that were corrected long ago, so it skips those
+        // of earlier generations. If one is new, the rival cancels it on seeing this node's cell.
         let unlisted = won.filter { duplicate in
             (isComplete || duplicate.generation == author.generation)
                 && !own.contains { $0.lists(duplicate.increment) }
@@ -81,7 +81,7 @@ package struct DuplicateIncrements: Sendable {
         cells.contains { $0.author.node < author.node && $0.cell.lists(increment) }
     }
 
-    /// The ID is deterministic, in case a restored disk makes this node repeat the correction.
+    /// Builds a correcting increment. Its ID is deterministic, in case a restored node repeats it.
     private func correction(_ duplicates: [Duplicate], amount: Int64) -> Increment {
         let id = duplicates.reduce(CounterCell.Transfer.shortID(of: author.node)) {
             $0 ^ $1.increment.id
@@ -130,6 +130,7 @@ package struct DuplicateIncrements: Sendable {
         if write(cell, for: duplicates) { cancelled = duplicates.map(\.increment) }
     }
 
+    /// Lists the increments in this node's cell again, so that the rivals see and cancel theirs.
     private mutating func announce(_ duplicates: [Duplicate]) {
         var cell = incremented(by: correction(duplicates, amount: 0))
         var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }

@@ -2,15 +2,15 @@
 
 package import MeshCore
 
-/// `CounterRights` that a server, the heir, has taken over from one that is gone or whose rights an
-/// operator has released.
+/// Records that a server, the heir, has taken over another's rights to decrement a bounded counter,
+/// because that server is gone or an operator has reassigned its rights.
 ///
 /// The claim keeps them with the heir if the other server returns. See the article `CounterFormat`.
 package struct RightsClaim: Hashable, Sendable {
     package static let tag: UInt8 = 139
     /// This many fit into one extension.
     static let countMax: Int = 40
-    /// A cell takes over no more than this from earlier generations, which leaves room for more.
+    /// The limit when merging the claims of earlier generations. It leaves space for new claims.
     static let joinedMax: Int = 24
 
     /// The generation of the heir that made the claim.
@@ -20,7 +20,7 @@ package struct RightsClaim: Hashable, Sendable {
     /// The total that this generation has taken from it.
     let amount: Int64
 
-    /// An upper bound of what some more claims add to a record.
+    /// An upper bound of the bytes that `count` more claims add to a record, at 28 bytes each.
     package static func bytesMax(for count: Int) -> Int { min(count, countMax) * 28 }
 
     func hasParties(of other: RightsClaim) -> Bool {

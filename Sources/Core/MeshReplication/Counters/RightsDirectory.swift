@@ -5,10 +5,10 @@ package import MeshTrust
 
 /// What one server knows about the servers that can hold rights to decrement bounded counters.
 ///
-/// Rights that their holder cannot use pass to the server with the oldest enrolment ticket. Neither
-/// a new server nor a network partition changes which that is, so servers agree without
-/// coordination. A *sale* is a decrement that spends rights, and a *share* is all the rights of one
-/// server.
+/// A *sale* is a decrement that spends rights, and a *share* is all the rights of one server. If a
+/// server is gone, or an operator *releases* its share while it is unreachable, the share passes to
+/// the site's earliest enrolled server, the *heir*. Neither a new server nor a network partition
+/// changes which that is, so servers agree without coordination.
 package struct RightsDirectory: Sendable {
     package struct Server: Hashable, Sendable {
         package enum State: Hashable, Sendable {
@@ -48,7 +48,7 @@ package struct RightsDirectory: Sendable {
         case unconfirmed
         /// The running process was restored from a snapshot, after which it may have sold.
         case restored
-        /// It lacks nothing of these scopes; nil stands for all.
+        /// The database has caught up in these scopes; nil stands for all.
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
         case firstStart
@@ -76,7 +76,8 @@ package struct RightsDirectory: Sendable {
     package private(set) var isFirstStart: Bool = false
     /// The former servers of this shop.
     package private(set) var predecessors: Set<NodeID> = []
-    /// Nil stands for all predecessors, until a new database or one of 0.3.0 first links.
+    /// The predecessors whose last sales have arrived. Until a new database, or one written by
+    /// version 0.3.0, first links to a peer, this is nil and none are awaited.
     package private(set) var inherited: Set<NodeID>?
     package private(set) var custody: [NodeID: ShareCustody] = [:]
     private var surrendered: [NodeID: ShareCustody] = [:]
@@ -161,7 +162,7 @@ package struct RightsDirectory: Sendable {
         return blockers
     }
 
-    /// A release stops having an effect as soon as its server is seen again.
+    /// The servers whose rights the heir may use. A release lapses when its server is seen again.
     package var releasedAndUnreachable: [NodeID] {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
@@ -198,7 +199,8 @@ package struct RightsDirectory: Sendable {
         return succession
     }
 
-    /// Custody overrides a release. It leaves out what a central server holds of other sites.
+    /// Assigns each share that a stopping server has lent out to its borrower, even if it was also
+    /// released. A loan does not include a central server's rights to other sites' counters.
     private func addCustody(to succession: inout RightsSuccession, in scope: Scope) {
         if case .site(let owner) = scope.audience, owner != site { return }
         for share in shares where !share.isWithOwner {

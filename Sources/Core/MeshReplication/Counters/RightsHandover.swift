@@ -26,7 +26,7 @@ package struct RightsHandover: Sendable {
     /// Servers that are told to stop within this period keep their own shares.
     private static let grace: Duration = .seconds(1)
     private static let responseTimeout: Duration = .seconds(2)
-    /// An heir's serial must also exceed those that the lost holder wrote and nobody received.
+    /// What an heir adds to the serial, to exceed any that the lost holder wrote but never sent.
     private static let takeoverStep: UInt64 = 1 << 16
 
     private let directory: RightsDirectory
@@ -55,7 +55,7 @@ package struct RightsHandover: Sendable {
         }
     }
 
-    /// Brings the progress in this server's unaccepted records up to date, before it stops.
+    /// Rewrites the offers that are not yet accepted, so that they carry this server's final state.
     package var restatements: [ShareMove] { unaccepted.map { ShareMove(previous: $0, next: $0) } }
 
     /// Whether a server that is stopping gains nothing by waiting.
@@ -83,7 +83,7 @@ package struct RightsHandover: Sendable {
         peers.values.allSatisfy { !$0.isNeighbour || $0.isStopping || $0.isWilling != nil }
     }
 
-    /// The oldest is preferred, because it also inherits the share if the owner is replaced.
+    /// The neighbour to lend to. The oldest is preferred, as it also succeeds a replaced owner.
     private var volunteer: NodeID? {
         guard haveAllResponded else { return nil }
         return directory.members.map(\.node).first { node in
@@ -114,7 +114,7 @@ package struct RightsHandover: Sendable {
         return hasPeersSales ? acceptance : nil
     }
 
-    /// What an absent holder sold can only come from the other servers.
+    /// Whether this server has caught up with its peers, which may know an absent holder's sales.
     private var hasPeersSales: Bool {
         !directory.isAwaitingLastSales && peers.values.allSatisfy(\.isCaughtUp)
     }

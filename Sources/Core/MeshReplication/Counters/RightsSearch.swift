@@ -71,7 +71,7 @@ package struct RightsSearch: Sendable {
     private static let interestPeriod: Duration = .seconds(1)
     /// Writes beyond this limit are completed at once, without rights.
     package static let waitingMax: Int = 4096
-    /// The limit of `WaitingWrite.further`, which is below that of a link's open requests.
+    /// The limit of `WaitingWrite.further`. It is lower than a link's limit of open requests.
     package static let furtherMax: Int = 48
 
     private var waiting: [Waiting] = []
@@ -97,7 +97,7 @@ package struct RightsSearch: Sendable {
         return effects + askNext(for: write, now: now, distance: distance)
     }
 
-    /// Returns none if the reachable holders have too few together, so that they keep selling.
+    /// The holders to ask, near ones first; none if their rights together would not suffice.
     private mutating func candidates(
         _ need: Need, now: Instant, _ distance: (UInt64) -> Distance?
     ) -> [CounterRights.Holder] {
@@ -115,7 +115,7 @@ package struct RightsSearch: Sendable {
     ) -> [Effect] {
         var write: WaitingWrite = write
         let holder: CounterRights.Holder = write.holders.removeFirst()
-        // What another write has requested there is on its way.
+        // If another write has already asked this holder, wait for the response to that request.
         let earlier: Waiting? = waiting.first {
             $0.holder.shortID == holder.shortID
                 && Counter($0.write.message) == Counter(write.message)
@@ -138,7 +138,8 @@ package struct RightsSearch: Sendable {
         waiting.contains { $0.write.message.scope == scope }
     }
 
-    /// Ends the waits that new cells may satisfy. For a far holder its successor may respond.
+    /// Ends the waits that new cells may satisfy. A far holder's successor may respond in its
+    /// place, so a cell from any node ends a wait for a far holder.
     package mutating func cellsArrived(
         _ keys: Set<RecordKey>, from node: NodeID, in scope: Scope
     ) -> [Effect] {

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Says which servers use the `CounterRights` of others in one scope. `RightsDirectory` derives it.
+/// Says who takes over an absent server's rights to decrement the bounded counters of one scope.
 ///
-/// Servers are identified by `CounterCell.Transfer.shortID`.
+/// `RightsDirectory` derives it. Servers are identified by `CounterCell.Transfer.shortID`.
 package struct RightsSuccession: Hashable, Sendable {
     /// The successor of each server that was replaced or revoked, or has left.
     var successors: [UInt64: UInt64] = [:]
-    /// The user of each share that was handed over, or that an operator has released.
+    /// The temporary stand-in for each server that is stopped, or that an operator declared absent.
     var heirs: [UInt64: UInt64] = [:]
-    /// This server, while it has to learn which of its rights an heir has claimed.
+    /// This server's ID while it must not spend, because an heir may have claimed its rights.
     var suspended: UInt64?
-    /// Whether negative balances are charged to the holders. That needs them all to know the same
-    /// successors, which only the servers of one site and its centre do.
+    /// Whether negative balances are deducted from other servers' rights. That is safe only for a
+    /// site's own counters, where all servers know the same successors.
     var chargesDebts: Bool = false
 
     /// Every server keeps its rights.
     package init() {}
 
-    /// How many servers' rights another one uses.
+    /// The number of servers whose rights another server uses.
     package var count: Int { successors.count + heirs.count }
 
     /// The same succession, but with every share at its owner.

@@ -2,10 +2,10 @@
 
 package import MeshCore
 
-/// The sum of those cells of a counter that are full, and that no other cell refers to.
+/// Sums the cells (per-node subtotals) of a counter that can no longer change, to save work.
 ///
-/// A server leaves a full cell behind every 64 generations. Such a cell is never joined with
-/// another, so it only adds constants to the counter's value and rights.
+/// A cell is full after 64 writer generations, and its server then starts another. A full cell that
+/// no other cell refers to is *settled*: it adds only constants to the value and the rights.
 package struct SettledCells: Sendable {
     /// The indices of the settled cells among those that were summed.
     package private(set) var indices: [Int] = []
@@ -40,15 +40,13 @@ package struct SettledCells: Sendable {
     /// How many generations and increments it remembers.
     package var size: Int { generations.count + incrementIDs.count }
 
-    /// Whether a settled cell counts a generation.
     package func contains(_ generation: WriterGeneration) -> Bool {
         generations.contains(generation)
     }
 
-    /// Whether a settled cell lists an increment of this name.
     package func contains(_ increment: Increment) -> Bool { incrementIDs.contains(increment.id) }
 
-    /// Whether `sums` can still replace the settled cells beside this cell.
+    /// Whether a cell refers to no settled generation or increment. If it does, `sums` is unusable.
     package func isIndependent(of cell: CounterCell) -> Bool {
         !cell.cancellations.contains { contains($0.witness.generation) }
             && !cell.entries.contains { entry in
@@ -83,6 +81,5 @@ package struct SettledCells: Sendable {
 }
 
 extension CounterCell {
-    /// Whether it has no room for another generation.
     package var isFull: Bool { entries.count >= CounterTuning.generationsMax }
 }

@@ -4,8 +4,8 @@ package import MeshCore
 
 /// Records who may use a server's share, which is its rights to decrement all bounded counters.
 ///
-/// Only the holder writes the next serial, so a share never has two users. The article
-/// `CounterFormat` has the layout.
+/// A server that stops lends its share to a neighbour. Only the current holder writes the record
+/// with the next `serial`, so a share never has two users. See the article `CounterFormat`.
 package struct ShareCustody: Hashable, Sendable {
     /// For each counter scope and each server of the site, the sum of its logs' frontiers.
     package typealias Progress = [Scope: [NodeID: UInt64]]
@@ -78,8 +78,9 @@ package struct ShareMove: Hashable, Sendable {
     package enum Condition: Hashable, Sendable {
         case unconditional
         case caughtUp
-        /// A stream omits superseded cells. If the giver has written more and is gone, the cells
-        /// that supersede them may be missing, so its own logs must end where it said.
+        /// Like `caughtUp`, but the giver's logs must end exactly where it said. If it wrote more
+        /// and then went offline, relays may have dropped counter records whose successors are
+        /// missing.
         case caughtUpExactly
     }
 

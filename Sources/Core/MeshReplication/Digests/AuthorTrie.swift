@@ -6,7 +6,8 @@ internal import MeshCrypto
 /// A Merkle trie of the logs of one scope, keyed by the hash of each log's author.
 ///
 /// Peers compare even a scope with 30,000 writers by descending into the branches that differ. The
-/// trie is persistent: an update rebuilds only the path to one log, and copies share subtrees.
+/// trie is persistent: an update rebuilds only the path to one log, and copies share subtrees. Each
+/// hash input starts with a domain byte: 3 for a key, 4 for a bucket and 5 for an inner node.
 package struct AuthorTrie: Sendable {
     /// A subtree with at most this many logs is a bucket, which lists them and has no children.
     package static let bucketMax = 32
@@ -161,7 +162,6 @@ package struct AuthorTrie: Sendable {
         return subtree?.entries.first { $0.state.author == author }?.state
     }
 
-    /// Every log, in the trie's order.
     package var states: [LogState] { states(under: .root) }
 
     /// The logs below a subtree, in the trie's order.

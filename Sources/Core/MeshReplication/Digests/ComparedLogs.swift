@@ -33,7 +33,6 @@ package struct ComparedLogs: Sendable {
         setLineage(summary.inherits, in: summary.author)
     }
 
-    /// Removes a log or a summary.
     package mutating func remove(_ author: Author) {
         spent[author] = nil
         trie.remove(author)

@@ -15,7 +15,6 @@ package enum DigestTree {
     /// Levels above the leaves that a sequence up to `Dot.sequenceMax` can need.
     package static let levelMax = 14
 
-    /// The leaf that holds a sequence.
     package static func leaf(of sequence: UInt64) -> UInt64 { (sequence - 1) / leafSpan }
 
     /// The lowest level at which one node spans all sequences up to `frontier`.

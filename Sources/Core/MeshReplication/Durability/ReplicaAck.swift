@@ -37,7 +37,6 @@ package struct ReplicaAck: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The signed fields, then the signature.
     package var encoded: [UInt8] {
         Self.body(holder, log, range: range) + signature.bytes
     }

@@ -3,7 +3,7 @@
 internal import MeshCore
 
 extension CommitsMessage {
-    /// A smaller part of a file travels like any other record.
+    /// Records below this size are sent with normal priority, even if they are part of a file.
     package static let chunkBytesMin: Int = 16 << 10
 
     /// Whether the message has a file chunk, and is therefore sent after other commits.

@@ -2,15 +2,16 @@
 
 package import MeshCore
 
-/// The marker and the chunks that one attempt of an upload writes. See the article `FileFormat`.
+/// Builds the record keys of one attempt to upload a file. See the article `FileFormat`.
 ///
-/// Attempts share no record, so deleting one copy never damages another.
+/// A copy consists of chunk records and a *marker* record that tracks the upload. A `FileHead`
+/// publishes the file. Attempts share no record, so deleting one copy never damages another.
 package struct FileCopy: Hashable, Sendable {
     /// The body of a marker.
     package enum State: UInt8, Sendable {
-        /// The head may still follow.
+        /// The upload is not known to be finished, so its `FileHead` may still follow.
         case open = 0
-        /// The head precedes this version of the marker.
+        /// The upload is finished, and its `FileHead` has been written.
         case closed = 1
     }
 

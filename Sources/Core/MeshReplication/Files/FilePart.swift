@@ -4,7 +4,7 @@ package import MeshCore
 
 /// The keys of the hidden records that hold a file's content. See the article `FileFormat`.
 package enum FilePart {
-    /// No release accepts a key with a percent escape over HTTP, so no client has such a key.
+    /// The HTTP API has never accepted keys with a percent escape, so no client's key starts so.
     package static let prefix: [UInt8] = Array("%00file:".utf8)
     /// The lowest byte string that follows the keys of all parts.
     package static let end: [UInt8] = Array("%00file;".utf8)

@@ -132,6 +132,7 @@ package struct Checkpoint: Hashable, Sendable {
         writer.count(scopes.count)
         for scope in scopes {
             let authors = logs[scope] ?? [:]
+            // Each log takes at least 17 bytes: two hashes and a varint.
             guard authors.count <= Self.byteCountMax / 17 else { return nil }
             writer.scope(scope)
             writer.count(authors.count)

@@ -29,7 +29,6 @@ extension Checkpoint {
             self.init(count: logs.count, sum: logs.reduce(0) { $0 &+ Self.hash($1, salt) })
         }
 
-        /// The number of parts to use for a number of logs.
         static func parts(for logs: Int) -> Int {
             var parts = 1
             while parts < countMax, parts * 16 < logs { parts *= 2 }

@@ -8,7 +8,6 @@ package import MeshTrust
 ///
 /// It holds hashes, because a key may itself be personal data. See the article `Purging`.
 package struct Erasure: Hashable, Sendable {
-    /// The built-in namespace of erasures.
     package static let namespace = "_erasures"
     package static let contentType = "application/vnd.mesh.erasure"
     package static let targetsMax = 1000
@@ -35,7 +34,8 @@ package struct Erasure: Hashable, Sendable {
             (prefixLength, hash) = (length == 0 ? nil : length - 1, try reader.bytes32())
         }
 
-        /// The bytes before and after the length in the input of a hash, which ends with the key.
+        /// The fixed parts of a target's hash input, which is `domain`, a length, `salt` and the
+        /// key.
         package static func hashContext(
             of scope: Scope, mesh: MeshID
         ) -> (domain: [UInt8], salt: [UInt8]) {
@@ -138,7 +138,6 @@ package struct Erasure: Hashable, Sendable {
         Scope(namespace: namespace, audience: scope.audience)
     }
 
-    /// The key of the erasure's record.
     package var key: RecordKey {
         guard let key = try? RecordKey("\(scope.namespace)/\(id)") else {
             preconditionFailure("a namespace and an id make a valid key")

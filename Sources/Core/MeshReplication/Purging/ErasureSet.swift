@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// The erasures of one scope, indexed by target.
+/// Decides which records of one scope an operator has ordered to be destroyed (see `Erasure`).
 package struct ErasureSet: Sendable {
     private struct Extent {
         var before: UInt64 = 0
@@ -49,7 +49,6 @@ package struct ErasureSet: Sendable {
         }
     }
 
-    /// Whether a version is erased.
     package func covers(_ record: Record, at dot: Dot) -> Bool {
         matches(record.key).contains { extent in
             record.stamp.milliseconds <= extent.before

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// What a central server knows of its peers when it decides what to purge.
+/// What a central server knows of its clock and its peers when it selects old records to delete.
 package struct PurgeEvidence: Sendable {
     /// The time in milliseconds since 1970, as the peers have seen it.
     package var now: UInt64 = 0

@@ -7,13 +7,12 @@ package import MeshCore
 /// Central servers write the lists of a scope as records of `_ended`. Concurrent versions
 /// merge by union.
 package struct PurgeList: Hashable, Sendable {
-    /// The built-in namespace of lists.
     package static let namespace = "_ended"
     package static let contentType = "application/vnd.mesh.purge-list"
     /// How many consecutive sequence numbers of a log one list covers.
     package static let span: UInt64 = 16_384
     private static let buckets: UInt64 = 16
-    /// The extra segment hides these lists from release 0.2.0.
+    /// The key suffix for `misdatedKey`. Its extra segment hides these lists from release 0.2.0.
     private static let misdatedPart: String = "0/misdated"
 
     /// The listed sequence numbers of one node, by writer generation.
@@ -37,7 +36,7 @@ package struct PurgeList: Hashable, Sendable {
         key(of: log, part: String((sequence - 1) / span))
     }
 
-    /// The key of the list that repeats a log's last expired entry with a timestamp in the future.
+    /// The key of an extra list for a log's last expired entry whose timestamp was in the future.
     package static func misdatedKey(of log: LogName) -> RecordKey {
         key(of: log, part: misdatedPart)
     }

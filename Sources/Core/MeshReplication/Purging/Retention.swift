@@ -14,7 +14,7 @@ package enum Retention: Hashable, Sendable {
     private static let periodTag: UInt8 = 129
     private static let droppedTag: UInt8 = 130
 
-    /// A period that this version cannot read purges nothing.
+    /// Decodes the setting. An unreadable period counts as `forever`, so that nothing is purged.
     init(_ extensions: Extensions) {
         if extensions[Self.droppedTag] != nil {
             self = .dropped
@@ -50,7 +50,6 @@ package struct RetentionPeriod: Hashable, Sendable, LosslessStringConvertible {
     /// At least 1.
     package let seconds: UInt32
 
-    /// Returns nil for zero.
     package init?(seconds: UInt32) {
         guard seconds > 0 else { return nil }
         self.seconds = seconds

@@ -57,6 +57,7 @@ package struct SequenceSet: Hashable, Sendable {
         return SequenceSet(ranges.filter { $0.lowerBound <= end }.map { $0.clamped(to: 0...end) })
     }
 
+    /// Writes each range as a gap and a span. Ranges never touch, so a gap counts from `end + 2`.
     func encode(to writer: inout WireWriter) {
         writer.count(ranges.count)
         var next: UInt64 = 1

@@ -107,7 +107,6 @@ package struct Commit: Hashable, Sendable {
         return proof.root(present: ids) == header.root ? ids : nil
     }
 
-    /// Whether the header's signature is the author's.
     package func isSigned(in mesh: MeshID) -> Bool {
         header.isSigned(signature, in: mesh)
     }

@@ -62,7 +62,6 @@ package struct CommitHeader: Hashable, Sendable {
 
     package var log: LogName { LogName(scope: scope, author: author) }
 
-    /// The canonical bytes, which are signed.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.scope(scope)

@@ -175,7 +175,6 @@ package struct CommitProof: Hashable, Sendable {
         }
     }
 
-    /// Appends the bitmap and the hashes.
     package func encode(to writer: inout WireWriter) {
         var bits = [UInt8](repeating: 0, count: (present.count + 7) / 8)
         for offset in presentOffsets { bits[offset / 8] |= 1 << UInt8(offset % 8) }

@@ -11,7 +11,7 @@ package struct Lifetime: Hashable, Comparable, Sendable {
     package static let validSeconds: ClosedRange<UInt32> = 1...315_360_000
 
     package let seconds: UInt32
-    /// The writer's clock tells one renewal from the next. It never decides when a key expires.
+    /// The writer's timestamp, which distinguishes renewals. It never decides when a key expires.
     package let start: HybridTime
 
     package init(seconds: UInt32, start: HybridTime) {

@@ -135,7 +135,6 @@ package struct NamespacePolicy: Hashable, Sendable {
     package static let indexes = NamespacePolicy(
         audience: .all, writers: .central, merge: .register)
 
-    /// The key under which a namespace's policy is written.
     package static func key(of namespace: String) throws(KeyError) -> RecordKey {
         try RecordKey("namespaces/\(namespace)")
     }

@@ -4,10 +4,10 @@ package import MeshCore
 
 /// Marks a record that repeats its author's earlier write in order to supersede a stale retry.
 ///
-/// The merge rule ignores it. Layout: the article `RecordFormat`.
+/// A client's retry can reach a second server late, and overwrite a newer value there. The merge
+/// rule ignores this mark. The article `RecordFormat` has the layout.
 package struct Reassertion: Hashable, Sendable {
     package static let tag: UInt8 = 131
-    /// The maximum length of `overruled`.
     package static let overruledMax = 16
     /// The longest chain of reassertions that overrule each other.
     package static let depthMax: UInt8 = 16

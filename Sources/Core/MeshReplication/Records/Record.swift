@@ -48,7 +48,6 @@ package struct Record: Hashable, Sendable {
         self.extensions = extensions
     }
 
-    /// The canonical bytes.
     package var encoded: [UInt8] {
         var writer = WireWriter(
             reserving: 96 + key.utf8.count + part.count + contentType.utf8.count + body.count
@@ -64,13 +63,12 @@ package struct Record: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// An upper bound of the encoded size without a part or extensions. `context` is a number of
-    /// dots, and the other arguments are byte counts.
+    /// An upper bound of the encoded size without a part or extensions: 21 bytes of fixed fields,
+    /// up to 50 for each of the `context` dots, and the byte counts in the other arguments.
     package static func size(key: Int, contentType: Int, body: Int, context: Int) -> Int {
         21 + key + contentType + body + 50 * context
     }
 
-    /// Decodes exactly one record.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard let kind = Kind(rawValue: try reader.u8()) else { throw .invalid("record kind") }

@@ -2,12 +2,12 @@
 
 package import MeshCore
 
-/// Names a refused request, which a server that stores the fence will never apply.
-///
-/// The article `RecordFormat` has the layout and the protocol.
+/// Asks a server never to apply a request that another server has refused. The refusal is final
+/// only once no server can apply an earlier attempt. See the article `RecordFormat`.
 package struct RequestFence: Hashable, Sendable {
     /// Why the request was refused. Later attempts are refused for the same reason.
     package enum Reason: UInt8, Sendable {
+        /// The request would take a bounded counter below zero.
         case floor = 1
         case precondition, exists
     }

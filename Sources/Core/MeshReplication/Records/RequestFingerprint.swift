@@ -14,7 +14,6 @@ package struct RequestFingerprint: Hashable, Sendable {
 
     package init(bits: UInt64) { self.bits = bits }
 
-    /// Shortens the hash of a request.
     package init(of request: Digest) {
         bits = request.array.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }

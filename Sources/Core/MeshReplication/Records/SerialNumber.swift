@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// The receipt number that a log entry carries. The article `RecordFormat` has the layout.
+/// A consecutive number for a sales receipt, carried by a log entry. Layout: `RecordFormat`.
 package struct SerialNumber: Hashable, Sendable {
     private static let tag: UInt8 = 134
     /// An upper bound of the extension's size, with its tag and length.

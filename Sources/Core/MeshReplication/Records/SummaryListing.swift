@@ -2,7 +2,8 @@
 
 internal import MeshCore
 
-/// The lineage summaries (see `NodeGenerations`) that list one generation, with its index in each.
+/// Indexes the summaries that list one writer generation. A summary is a commit that lists a node's
+/// earlier logs and their ends, so that those logs can be deleted (see `NodeGenerations`).
 ///
 /// Nearly every generation has one summary, which is stored inline. A hostile node may sign many.
 struct SummaryListing: Hashable, Sendable {

@@ -8,10 +8,9 @@ internal import MeshCore
 package struct WriteOrigin: Hashable, Sendable {
     private static let tag: UInt8 = 133
 
-    /// A name like that of a site.
+    /// Follows the syntax of site names.
     package let name: String
 
-    /// Returns nil for an invalid name.
     package init?(_ name: String) {
         guard Name.isValid(name) else { return nil }
         self.name = name

@@ -98,7 +98,6 @@ package struct AppToken: Hashable, Sendable {
     /// A record under this key revokes the token.
     package var revocationKey: String { "revoked/" + id }
 
-    /// Whether the token has not expired at a time.
     package func isValid(at milliseconds: UInt64) -> Bool { expires == 0 || milliseconds < expires }
 
     package var encoded: [UInt8] {

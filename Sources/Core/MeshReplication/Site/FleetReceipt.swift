@@ -3,7 +3,8 @@
 package import MeshCore
 package import MeshTrust
 
-/// A server's record of the fleet changes that it has applied. See the article `FleetChangeFormat`.
+/// A server's report of the fleet changes (an operator's changes to site groups and seed addresses)
+/// that it has applied. See the article `FleetChangeFormat`.
 package struct FleetReceipt: Equatable, Sendable {
     package static let contentType = "application/vnd.mesh.fleet-receipt"
 
@@ -14,7 +15,6 @@ package struct FleetReceipt: Equatable, Sendable {
     /// Whether the server keeps its previous seeds, because none of the new ones has worked yet.
     package let keepsPreviousSeeds: Bool
 
-    /// The receipt of a server that has applied a state.
     package init(_ state: FleetState, site: String, keepsPreviousSeeds: Bool = false) {
         groups = state.groupsVersion(of: site)
         seeds = state.seedChange?.id ?? .zero

@@ -26,7 +26,6 @@ package struct Inquiry: Hashable, Sendable {
 
     /// Holds requests and responses, in the scope of the target's site. Only operators can read it.
     package static let namespace = "_ask"
-    /// The media type of requests and responses.
     package static let contentType = "application/vnd.mesh.inquiry"
 
     /// A random ID, which the response repeats.

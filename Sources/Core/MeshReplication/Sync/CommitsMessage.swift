@@ -53,7 +53,6 @@ package struct CommitsMessage: Hashable, Sendable {
             scope: scope, author: author, after: after, through: through, commits: [commit])
     }
 
-    /// The canonical bytes.
     package var encoded: [UInt8] {
         var writer = WireWriter(
             reserving: 256 + commits.reduce(0) { $0 + $1.records.reduce(512) { $0 + $1.count + 4 } }

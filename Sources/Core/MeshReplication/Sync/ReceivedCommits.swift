@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// A message of commits, with what the link says about its origin.
+/// A peer's message of commits, with the kind of sender and cached results of signature checks.
 package struct ReceivedCommits: Sendable {
     /// Who sent it. That decides which superseded records it may lack.
     package enum Sender: Sendable {
@@ -16,7 +16,7 @@ package struct ReceivedCommits: Sendable {
 
     package let message: CommitsMessage
     package let sender: Sender
-    /// The results of `verifyAhead` by index, where nil is a forgery. They hold for `verifiedIn`.
+    /// The results of `verifyAhead` in the mesh `verifiedIn`, by index. Nil marks a forgery.
     private var results: [Int: VerifiedCommit?] = [:]
     private var verifiedIn: MeshID?
 
@@ -24,7 +24,6 @@ package struct ReceivedCommits: Sendable {
         (self.message, self.sender) = (message, sender)
     }
 
-    /// How many commits have been verified ahead.
     package var verifiedCount: Int { results.count }
 
     /// Verifies the commits that end after a sequence number, up to the first forgery, and

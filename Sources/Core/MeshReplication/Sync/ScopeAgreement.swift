@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// What one turn of anti-entropy shows about single scopes.
+/// Derives from one anti-entropy message (a turn) which individual scopes are equal at both peers.
 ///
 /// Busy servers seldom agree on all scopes at once, but they do agree on the quiet ones.
 package struct ScopeAgreement: Sendable {

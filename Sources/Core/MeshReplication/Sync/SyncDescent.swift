@@ -44,6 +44,7 @@ extension SyncSession {
         let last = DigestTree.last(at: level, of: state.frontier)
         var subtrees: [SyncPart.SubtreeEntry] = []
         var leaves: [SyncPart.LeafEntry] = []
+        // Estimates the encoded reply, at about 20 bytes per leaf and 110 per subtree.
         var size = replyBytes
         for entry in theirs where entry.index <= last && size < SyncTuning.turnBytes {
             let mine = try subtree(

@@ -11,7 +11,6 @@ package struct SyncTurn: Hashable, Sendable {
     /// Whether it starts a round.
     package var isFirst: Bool { if case .summary? = parts.first { true } else { false } }
 
-    /// The canonical bytes.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for part in parts { part.encode(to: &writer) }
@@ -84,7 +83,6 @@ package enum SyncPart: Hashable, Sendable {
         package let children: [UInt64]
     }
 
-    /// A leaf and some of its sequences.
     package struct LeafEntry: Hashable, Sendable {
         package let leaf: UInt64
         package var bits: LeafBits
