@@ -67,7 +67,7 @@ struct FollowUps {
         corruptCommits.merge(commits) { $0.union($1) }
     }
 
-    /// A log has one range, which grows to cover all that are added.
+    /// Queues what a range of a log had superseded for restoration. A log's ranges merge into one.
     mutating func restoreRecords(supersededBy range: ClosedRange<UInt64>, of log: LogName) {
         let known: ClosedRange<UInt64> = voidedRanges[log] ?? range
         voidedRanges[log] =

@@ -23,7 +23,6 @@ package final class HeldVersion: Sendable {
         cell = merge == .counter ? CounterCell(record) : nil
     }
 
-    /// The version as the merge rule sees it.
     package var version: Version {
         Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge,

@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshReplication
 
-/// By how many sequence numbers a transaction has extended the logs of each scope.
+/// Counts the sequence numbers that a transaction adds to each scope, to update cached totals.
 package struct LogGrowth: Sendable {
     /// This is nil if a log has changed in any other way, so that all have to be counted again.
     package private(set) var byScope: [Scope: UInt64]? = [:]
@@ -12,7 +12,7 @@ package struct LogGrowth: Sendable {
     mutating func move(_ log: LogName, to frontier: UInt64, in family: LogFamily?) {
         let generation: WriterGeneration = log.author.generation
         let before: UInt64 = family?.heads[generation]?.frontier ?? 0
-        // What a lineage summary lists is counted already.
+        // If a summary commit lists more of this log, the total already includes that part.
         guard let family, !generation.isSummary,
             family.generations.summarisedEnd(of: generation) <= before,
             before <= frontier
@@ -22,7 +22,7 @@ package struct LogGrowth: Sendable {
         if sum.overflow { byScope = nil } else { byScope?[log.scope] = sum.partialValue }
     }
 
-    /// Takes every change, except a `head` that was passed to `move`.
+    /// Forces a recount if a change may alter the totals. Skip heads that were passed to `move`.
     mutating func add(_ change: StoreChange) {
         switch change {
         case .head, .removeLog, .removePast, .discard: byScope = nil

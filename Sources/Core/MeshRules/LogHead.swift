@@ -4,7 +4,6 @@ package import MeshCore
 package import MeshCrypto
 package import MeshReplication
 
-/// A header with its author's signature.
 package struct SignedHeader: Sendable {
     package let header: CommitHeader
     package let signature: Signature

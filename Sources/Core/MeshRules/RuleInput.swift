@@ -7,7 +7,6 @@ package import MeshTrust
 
 /// The identity and trust configuration of the node that runs a transaction.
 package struct RuleContext: Sendable {
-    /// The mesh's root of trust.
     package let root: RootDocument
     package let key: SigningKey
     /// The node's certificates, the newest first, with every group that it has belonged to.

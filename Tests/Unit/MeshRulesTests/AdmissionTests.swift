@@ -13,7 +13,9 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices": .prices]
 
-/// The attacker's signatures are valid, so only the checks of a commit's content can stop it.
+/// Sends a store crafted commits from a member with a valid key, which only content checks can
+/// stop. A dot is a record's author and sequence number. A context (`seen`) lists the dots it
+/// supersedes.
 @Suite struct `A malicious member` {
     private let mesh: TestMesh
     private let store: Store

@@ -3,6 +3,9 @@
 import MeshRules
 import Testing
 
+/// At each start, a server compares its database's identity with the one that it last stored. A
+/// mismatch means a copy or a restore, which may lack recent writes. A new certificate also changes
+/// the copy ID, and must not count as a mismatch.
 @Suite("The identity of a database") struct CopyIdentityTests {
     private func identity(copy: UInt64 = 1, certificate: UInt8 = 1, isRefilling: Bool = false)
         -> CopyIdentity
@@ -10,7 +13,7 @@ import Testing
         CopyIdentity(copyID: copy, certificate: [certificate], isRefilling: isRefilling)
     }
 
-    @Test func `continues after a restart, an upgrade, an approval and an override`() {
+    @Test func `continues after a restart, an upgrade, a new certificate or a catch-up`() {
         #expect(identity().continues(identity().encoded))
         #expect(identity().continues(nil))
         #expect(identity(copy: 2, certificate: 2).continues(identity().encoded))

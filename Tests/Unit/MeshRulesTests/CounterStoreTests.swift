@@ -9,7 +9,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Each server writes its own *cell* of a counter: a record with its total and recent increments.
+/// Increments counters at two servers of a site, which exchange records only in `sync`. The
+/// arguments of `add` are the key, the amount and the idempotency key. Each server writes its own
+/// *cell* of a counter: a record with its total and its last 64 increments.
 @Suite struct `A namespace of counters` {
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `sums the increments from both sides of a partition`(kind: StoreKind) async throws {

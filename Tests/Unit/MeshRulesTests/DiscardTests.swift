@@ -11,6 +11,8 @@ import Testing
 
 private let orders: Scope = Scope("orders@site/s1")!
 
+/// Revoking a server removes its records. The store archives them for 30 days, up to 16 MiB, so
+/// that an operator can recover the genuine ones.
 @Suite struct DiscardTests {
     private let mesh: TestMesh
     private let writer: PeerWriter

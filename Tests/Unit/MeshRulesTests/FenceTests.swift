@@ -9,7 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// A refusal is final only once all servers have *fenced* the request: promised never to apply it.
+/// A client may have sent a refused request to another server too. So a refusal is final only once
+/// all servers have *fenced* the request: promised never to apply it. The fixture has two servers.
 @Suite struct `A refused request` {
     /// Takes one from a counter, and creates a key in another namespace.
     private func sale() throws -> WriteRequest {

@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Such a namespace versions each top-level field of a JSON object separately. Two servers edit the
+/// object under the key `p`, and exchange records only in `sync`.
 @Suite struct `A namespace of fields` {
     @Test(arguments: StoreKind.allCases)
     func `merges concurrent changes to different fields`(kind: StoreKind) async throws {

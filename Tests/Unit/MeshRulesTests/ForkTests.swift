@@ -13,6 +13,9 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
+/// A log forks if its author signs two commits with the same sequence numbers, as a clone or an
+/// attacker can. The lower hash must win everywhere, and the loser's records must not be lost. A
+/// `run` is a message that extends a log, and a `fill` supplies commits behind its end.
 @Suite struct `A forked log` {
     private let mesh: TestMesh
     private let centre: Store
@@ -184,6 +187,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try await till.reconcile(with: centre) != nil)
         try await till.put(prices, "stand", "1")
         #expect(try await till.reconcile(with: centre) != nil)
+        // Take a snapshot of the server's memory and disk.
         let memory = till.memory
         till.close()
         let path = mesh.path(identity)
@@ -197,6 +201,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         try await centre.put(prices, "x", "replaced at the centre")
         let cursor = till.reader.lastPosition
         till.close()
+        // Restore the snapshot, so that the next writes reuse sequence numbers.
         for suffix in ["", "-wal", "-shm"] {
             try? FileManager.default.removeItem(atPath: path + suffix)
         }

@@ -85,6 +85,8 @@ private let orders = Scope("orders@site/s1")!
     }
 
     enum Oversale: CaseIterable {
+        /// Why a stock counter goes negative: a sale skips the floor check, two servers apply one
+        /// delivery, a server inherits from one that still sells, or a copy of a server sells too.
         case noFloor, retriedAddition, inheritedRights, outdatedDisk
     }
 

@@ -86,6 +86,7 @@ import Testing
         [dot.author: SequenceSet([dot.sequence...dot.sequence])]
     }
 
+    /// Makes `first` list a record that is not obsolete, as a thief with its key could.
     private func forge(_ dot: Dot) async throws {
         for request in try ScopeLists(of: carts, []).requests(adding: set(dot), knownCount: 0) {
             _ = try await first.writer.write(request)

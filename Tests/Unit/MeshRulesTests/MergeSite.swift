@@ -17,6 +17,7 @@ private let namespaces: [String: NamespacePolicy] = [
 ]
 
 extension Store {
+    /// Increments a counter in `stock`. The third argument is the idempotency key.
     func add(
         _ key: String, _ amount: Int64, _ name: String, hasFloor: Bool = false
     ) async throws -> Receipt? {

@@ -11,6 +11,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Pages through filtered and sorted queries on a small and a large product catalogue. A page of
+/// the large one may take at most 30 % more database steps, which rules out scans and full sorts.
 @Suite struct `The cost of a sorted page` {
     /// `CATALOGUE_SIZE=5000` compares 5,000 products with 50,000, and prints the counts.
     private let size: Int? = getenv("CATALOGUE_SIZE").flatMap { Int(String(cString: $0)) }
@@ -79,6 +81,8 @@ import Testing
     }
 }
 
+/// Composite indexes are built on demand, up to a limit that these tests have already reached. A
+/// *miss* is a query that took extra steps for want of the index `new`.
 @Suite struct `The choice of composite indexes` {
     private let full: [String] = (0..<CompositePolicy.indexesMax).map { "old\($0)" }
 

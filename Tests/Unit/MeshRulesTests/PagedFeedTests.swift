@@ -11,7 +11,7 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
-/// Keeps its progress as text and reconnects for every read.
+/// A change-feed consumer that keeps its progress as text and reconnects for every read.
 private struct Consumer {
     var cursor: String?
     private var entries: [Scope: [String: String]] = [:]
@@ -52,6 +52,9 @@ private struct Consumer {
     }
 }
 
+/// A consumer reads the change feed and fails over between two servers. `orders` yields log
+/// entries, and `prices` yields *states* (current values). If a server cannot tell which states the
+/// consumer has, it resends the whole scope between the events `reset` and `complete`.
 @Suite(.serialized) struct `The paged feed` {
     private func stores(_ kind: StoreKind) async throws -> (one: Store, two: Store, TestMesh) {
         let mesh = try TestMesh()

@@ -55,6 +55,7 @@ private struct Fleet {
         for server in servers { _ = try await server.reconcile(with: centre) }
     }
 
+    /// Runs retention. The servers assume that they have all writes of everyone but `unsettled`.
     func purge(_ servers: Store..., unsettled: Store? = nil) throws {
         for server in servers {
             var evidence = PurgeEvidence()
@@ -76,8 +77,11 @@ private struct Fleet {
     }
 }
 
+/// The centre publishes purge lists of the records whose retention has ended, and each server then
+/// removes them. Listing runs weekly, so tests wait 8 days for it. Neither a wrong clock nor a
+/// forged list may destroy data early. `orders` is append-only, and `carts` holds mutable values.
 @Suite struct PurgeTests {
-    @Test func anEntryIsKeptUntilTheCentreHasHeldItForThePeriod() async throws {
+    @Test func `an entry stays until the centre has stored it for the period`() async throws {
         let fleet = try await Fleet()
         _ = try await fleet.shop.put(orders, "1", "x")
         fleet.pass(days: 500)
@@ -96,7 +100,7 @@ private struct Fleet {
         #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
     }
 
-    @Test func anEntryFromAClockFarAheadExpiresOnTime() async throws {
+    @Test func `an entry from a clock that is far ahead expires on time`() async throws {
         let fleet = try await Fleet()
         fleet.clocks[2].advance(days: 10_000)
         _ = try await fleet.other.put(orders, "1", "x")
@@ -111,7 +115,7 @@ private struct Fleet {
         for store in [fleet.centre, fleet.shop] { #expect(try store.text(orders, "1") == nil) }
     }
 
-    @Test func periodsAreStillMeasuredAfterTheCentresClockWasFarAhead() async throws {
+    @Test func `retention still works after the centre's clock was far ahead`() async throws {
         let fleet = try await Fleet()
         _ = try await fleet.other.put(carts, "k", "x")
         fleet.clocks[0].advance(days: 10_000)
@@ -134,7 +138,7 @@ private struct Fleet {
         #expect(try notice() == nil)
     }
 
-    @Test func aListCannotRemoveAYoungEntry() async throws {
+    @Test func `a forged purge list cannot remove a recent entry`() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(orders, "1", "x")
         try await fleet.forge([receipt.dot!], in: orders)
@@ -143,7 +147,7 @@ private struct Fleet {
         for store in fleet.stores { #expect(try store.text(orders, "1") == "x") }
     }
 
-    @Test func revokingTheCentreRestoresWhatItsListHid() async throws {
+    @Test func `revoking the centre restores the values that its list hid`() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(carts, "k", "x")
         let honest = try fleet.shop.writer.revocations.planCutoffs(
@@ -167,7 +171,7 @@ private struct Fleet {
         #expect(try fleet.shop.text(carts, "k") == "x")
     }
 
-    @Test func aTombstoneStaysWhileAnAuthorThatItCoversIsUnsettled() async throws {
+    @Test func `a tombstone stays until the deleted value's author is in sync`() async throws {
         let fleet = try await Fleet()
         _ = try await fleet.other.put(carts, "k", "x")
         try await fleet.sync(fleet.other, fleet.shop)
@@ -187,7 +191,7 @@ private struct Fleet {
         #expect(try fleet.other.root(of: carts) == fleet.centre.root(of: carts))
     }
 
-    @Test func anErasureCoversUnsentAndFutureVersionsButNotALaterWrite() async throws {
+    @Test func `an erasure removes unsent and postdated values but no later write`() async throws {
         let fleet = try await Fleet()
         fleet.clocks[2].advance(days: 1000)
         let future = try await fleet.other.put(carts, "ann", "future")
@@ -217,7 +221,7 @@ private struct Fleet {
         #expect(try fleet.centre.text(carts, "ann") == "new")
     }
 
-    @Test func listsSplitAtTheirSpanAndRefuseToOverflow() throws {
+    @Test func `a long range is split across lists, and an oversized list is refused`() throws {
         let node = NodeID(TestMesh.bytes(1, 2) as Bytes32)
         let lists = ScopeLists(of: carts, [])
         let long = [
@@ -239,7 +243,7 @@ private struct Fleet {
     }
 
     /// The example of the article `Purging`.
-    @Test func aListHasOneEncoding() throws {
+    @Test func `a purge list has the documented encoding`() throws {
         let bytes = Hex.decode("01ac020107000000000000000200020502")!
         var list = PurgeList()
         list.add(SequenceSet([10...12, 1...2, 3...3]), of: WriterGeneration(7))

@@ -3,6 +3,9 @@
 @testable import MeshRules
 import Testing
 
+/// A store retains superseded records, so that it can undo a revoked server's writes. They are
+/// grouped into *shares*, one for each pair of writer and overwriter, which divide a fixed
+/// capacity.
 @Suite struct `Trimming of superseded records` {
     private let capacity = UndoUsage(rows: 800, bytes: 80_000)
 

@@ -24,6 +24,8 @@ import Testing
     }
 
     @Test func `still supersedes a further stale attempt`() throws {
+        // Servers 1 and 2 both applied the request `open`. Server 3 saw the second attempt, wrote
+        // `paid` and reasserted it. Now the first attempt arrives, and must be overruled too.
         let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
         let fingerprint = RequestFingerprint(bits: 7)
         let mark = Reassertion(

@@ -13,7 +13,7 @@ struct DiscardScan {
         remaining = ranges.filter { !$0.log.scope.isBuiltIn }
     }
 
-    /// What `resume` reads; nil at the end.
+    /// The data that the next call of `resume` needs; nil when the scan is finished.
     var reads: ReadSet? {
         guard let (log, range) = remaining.last else { return nil }
         var reads: ReadSet = ReadSet()

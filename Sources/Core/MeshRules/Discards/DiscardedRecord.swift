@@ -4,7 +4,7 @@ package import MeshCore
 package import MeshCrypto
 internal import MeshReplication
 
-/// An application's record that a revocation or a fork has taken away.
+/// An application's record that was removed because its author was revoked or its log forked.
 package struct DiscardedRecord: Sendable {
     package let scope: Scope
     package let held: HeldVersion

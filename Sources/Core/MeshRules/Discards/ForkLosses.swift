@@ -23,8 +23,8 @@ struct ForkLosses {
 
     /// Notes that another node's record has superseded one of this node.
     ///
-    /// Two branches have equal digests if both are wholly superseded. So the sender of a successor
-    /// that is not fresh gets the old record's header, which contradicts any other branch.
+    /// Anti-entropy cannot detect a fork whose branches are both fully superseded. So unless the
+    /// successor was just written, its sender is sent the old record's header as a *probe*.
     mutating func note(
         _ own: HeldVersion, of scope: Scope, replacedBy new: HeldVersion, now: UInt64,
         in work: Workspace
@@ -41,7 +41,7 @@ struct ForkLosses {
         }
     }
 
-    /// Sends those headers after a message, and returns the proof of a fork that a header revealed.
+    /// Adds the probes to a message's outcome, or the proof of a fork that a peer's probe revealed.
     mutating func finish(_ message: CommitsMessage, at node: NodeID, outcome: inout IngestOutcome) {
         if outcome.isFork, message.author.node == node {
             forked.insert(message.log)
@@ -87,7 +87,7 @@ struct ForkLosses {
         return reads
     }
 
-    /// Under this key are the time when the fork was found and the archived sequence numbers.
+    /// The key that stores when a log's fork was found, and which of its records are archived.
     private static func metadataKey(of log: LogName) -> String {
         "forked/\(log.scope)/\(log.author.generation.value)"
     }

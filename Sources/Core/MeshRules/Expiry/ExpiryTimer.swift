@@ -12,6 +12,7 @@ package struct ExpiryTimer: Equatable, Sendable {
     package let scope: Scope
     /// Identifies a record of the key. The key itself is not stored, because erasures skip timers.
     package private(set) var dot: Dot
+    /// The `KeyLifetime.id` for which the timer was started.
     private let lifetime: [UInt8]
     /// The running time at which the time to live has certainly passed.
     private var due: UInt64

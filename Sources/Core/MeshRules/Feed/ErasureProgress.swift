@@ -10,7 +10,7 @@ package struct ErasureProgress: Hashable, Sendable {
     static let name: String = "erasures"
 
     private var count: UInt64 = 0
-    /// This tells whether a server's oldest erasures are the same ones.
+    /// The sum of their abbreviated IDs, to check that a server's oldest erasures are the same.
     private var checksum: UInt64 = 0
 
     package init() {}

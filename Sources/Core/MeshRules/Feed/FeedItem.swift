@@ -3,7 +3,7 @@
 package import MeshCore
 package import MeshReplication
 
-/// An event for a consumer of the paged feed.
+/// One event of the change feed. It reports a key's new value, removed data, or a resync (reset).
 package struct FeedItem: Sendable {
     package enum Kind: Sendable {
         /// A log entry or the state of a key. `version` is nil if the key has no record left.
@@ -63,7 +63,7 @@ package struct FeedItem: Sendable {
         (self.scope, kind) = (scope, isComplete ? .complete : .reset)
     }
 
-    /// The length of the value.
+    /// The approximate size of the payload, for limiting the size of a page.
     package var byteCount: Int {
         // Hexadecimal doubles the hashes.
         if case .erasure(let erasure) = kind { return 2 * erasure.body.count }

@@ -24,7 +24,8 @@ package struct ScopeSnapshot {
     }
 }
 
-/// Decides which events of one scope a connection to the change feed receives.
+/// Decides which events of one scope a connection to the change feed receives. An event carries
+/// either a log entry or a *state*, which is the merged value of a key.
 ///
 /// A consumer that comes from another server brings a frontier for each log. The follower first
 /// scans the logs from those frontiers up to the cursor, and then streams from the local feed. If
@@ -73,7 +74,7 @@ package struct ScopeFollower: Sendable {
 
     // MARK: Planning
 
-    /// Whether the progress has to be compared with the logs before an entry of the feed is taken.
+    /// Whether `plan` must run again before the next entry of the feed is processed.
     ///
     /// - Parameter dot: Nil for the notice that records of a key were removed.
     package func needsPlan(before dot: Dot?) -> Bool {
@@ -113,7 +114,7 @@ package struct ScopeFollower: Sendable {
         _ snapshot: ScopeSnapshot, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
         let cutoffs = progress.retract(in: scope, by: snapshot.revoked)
-        // No server lags in the log that it writes, unless it was rewound and reuses the numbers.
+        // A server cannot lag in its own log. If the consumer is ahead there, it was rolled back.
         let written = snapshot.heads.first { $0.log.author == snapshot.writer }?.head.frontier ?? 0
         let isSame =
             try progress.compare(

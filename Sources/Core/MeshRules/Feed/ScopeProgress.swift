@@ -234,7 +234,7 @@ package struct ScopeProgress: Sendable {
         set(progress, for: LogTag(author))
     }
 
-    /// Binds a frontier that has moved to this server's history of the log.
+    /// Stores the hash of the commit at a log's frontier, so that another server can detect a fork.
     package mutating func anchor(
         _ log: LogName, at head: LogHead, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows {

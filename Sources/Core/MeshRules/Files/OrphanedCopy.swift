@@ -19,6 +19,7 @@ package struct OrphanedCopy: Sendable {
     package static let takeoverFactor: Int = 6
 
     private let writer: Writer
+    /// Whether the marker says that the upload has finished.
     private let isClosed: Bool
 
     package init(writer: Writer, isClosed: Bool) {

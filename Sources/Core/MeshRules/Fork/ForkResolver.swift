@@ -18,7 +18,7 @@ struct ForkResolver {
         self.mesh = mesh
     }
 
-    /// Asks whether a commit is already known to have lost. Its author tracks that for each record.
+    /// Adds the reads that show whether a commit has lost before. Its author checks by record.
     func addReads(of commit: Commit, to reads: inout ReadSet) {
         if commit.header.author.node == node {
             reads.losers.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Queues this node's records that lost a fork for `RecordRewriter`, since they were acknowledged.
+/// Queues this node's acknowledged records for `RecordRewriter` if their commit loses a fork, which
+/// means that another commit with the same sequence numbers replaces it.
 enum RecordRescue {
     private typealias Loser = (id: Digest, sequence: UInt64, record: Record)
 

@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshReplication
 
-/// The incidents that a server has detected and not yet published.
+/// The incidents (reports of damaged data for the operator) that a server has yet to publish.
 package struct Findings: Sendable {
     /// A transaction saves its findings under this key, so that a crash loses none.
     package static let metadataKey: String = "incidents"
@@ -16,7 +16,7 @@ package struct Findings: Sendable {
 
     package init() {}
 
-    /// The stored value is never cleared, because publishing an incident again changes nothing.
+    /// Loads the unexpired incidents. Some may be published already, but repeating one is harmless.
     package init(stored: [UInt8], now: UInt64) throws(WireError) {
         var reader: WireReader = WireReader(stored)
         while reader.left > 0 {

@@ -9,12 +9,16 @@ package import MeshReplication
 package struct Incident: Hashable, Sendable {
     /// Raw values are part of the API and of the record.
     package enum Kind: String, CaseIterable, Sendable {
+        /// The server lost writes, signed contradictory commits, runs twice, or had records
+        /// removed.
         case rollback, fork, clone, discarded
+        /// A bounded counter fell below zero.
         case floorBreached = "floor_breached"
+        /// A receipt number was issued twice.
         case numberRepeated = "number_repeated"
     }
 
-    /// An affected record. It holds no key, because no erasure reaches a system scope.
+    /// An affected record. Its key is hashed, because erasing personal data skips system scopes.
     package struct Item: Hashable, Sendable {
         package let scope: Scope
         package let dot: Dot
@@ -40,7 +44,7 @@ package struct Incident: Hashable, Sendable {
     package var acknowledgedAt: UInt64?
     package var reporters: Set<NodeID> = []
     package private(set) var items: [Item] = []
-    /// Each affected record maps to the same number on every server, so a merge counts it once.
+    /// The affected records, each mapped to a number that all servers agree on, to count it once.
     private var points: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {
@@ -91,6 +95,7 @@ package struct Incident: Hashable, Sendable {
         }
     }
 
+    /// Adds an example. In a full list, a new scope displaces an item of a scope that has several.
     private mutating func list(_ item: Item) {
         let known: Int? = items.firstIndex {
             $0.dot == item.dot && $0.scope == item.scope

@@ -40,7 +40,7 @@ struct CommitValidator {
         case waits(Dependency)
     }
 
-    /// What the policies say about the commits of one message, which seldom differs between them.
+    /// The result of the policy check, which later commits of a message reuse under that policy.
     struct Permit {
         fileprivate let policy: PolicyID
         fileprivate let merge: MergeKind
@@ -61,7 +61,7 @@ struct CommitValidator {
     ///
     /// - Parameters:
     ///   - certificates: Those of the author, who must have at least one.
-    ///   - previous: That of the previous commit of the same message; nil for the first.
+    ///   - previous: The permit of the previous commit of the same message; nil for the first.
     func admit(
         at index: Int, of received: ReceivedCommits, records: [Record],
         certificates: [Certificate], permit previous: inout Permit?, in work: inout Workspace
@@ -78,7 +78,8 @@ struct CommitValidator {
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // A lineage summary lists logs that may be gone, and a counter cell lists what it counts.
+        // Inherited logs must be known here. Lineage summaries are exempt, because their logs may
+        // be deleted, and so are counters, whose records are ordered by content.
         if !header.author.generation.isSummary, permit.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }

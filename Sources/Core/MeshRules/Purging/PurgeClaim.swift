@@ -8,7 +8,6 @@ package import MeshReplication
 /// Purge lists name the records that all replicas remove. They are lost if the central server that
 /// wrote them is revoked, and a stale replica could then bring those records back.
 package struct PurgeClaim: Sendable {
-    /// What a central server knows of the claimed records.
     package struct Evidence {
         /// The records that it has seen in a purge list.
         package var onceListed = DotSet()
@@ -73,6 +72,8 @@ package struct PurgeClaim: Sendable {
     ///
     /// - Returns: The records to list, and whether the rest is refused for good.
     package func validate(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
+        // A record that was never seen in a list is confirmed only if it is missing here, a central
+        // server was revoked, and its author is the claimant or is gone.
         let seen: DotSet = entries.intersection(evidence.onceListed)
         let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
         let gaps: DotSet = absent.intersection(evidence.known)

@@ -142,7 +142,7 @@ package struct PurgeLedger: Hashable, Sendable {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !disputed.isEmpty
     }
 
-    /// What may stay in the lists after that revocation; nil if there is no sign of a forgery.
+    /// The entries that may stay listed after a central server is revoked; nil if none seem forged.
     package func trusted(among known: DotSet) -> DotSet? {
         let old: DotSet = known.subtracting(recent)
         return disputed.subtracting(old).isEmpty ? nil : old

@@ -5,14 +5,12 @@ internal import MeshCore
 /// When a server last ran the two phases of retention for a scope: *listing* the obsolete records,
 /// and *sweeping* the listed ones from its store. It is stored with the records.
 package struct PurgeProgress: Hashable, Sendable {
-    /// A finished round.
     package struct Round: Hashable, Sendable {
         /// Milliseconds since 1970.
         fileprivate var at: UInt64 = 0
         /// A hash of the documents on which the round was based.
         fileprivate var input: [UInt8] = []
 
-        /// A round that has not happened.
         package init() {}
 
         package init(at: UInt64, input: [UInt8]) { (self.at, self.input) = (at, input) }

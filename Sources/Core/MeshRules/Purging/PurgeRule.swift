@@ -57,13 +57,13 @@ package struct PurgeRule: Sendable {
     /// How long a superseded row stays, even if it is listed.
     private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
 
-    /// How long a listed record without a row could still be restored from another server.
+    /// How long a listed record that is missing here must wait before it counts as obsolete.
     package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
 
-    /// How long values stay purged after their list is lost, while tombstones and claims travel.
+    /// How long values stay purged after their list is lost, so that the centre can relist them.
     package var hold: Duration { min(max(verificationDelay, .seconds(20)), .seconds(60)) }
 
-    /// How long restored values get to reach the centre, before it takes them for superseded.
+    /// How long the centre stops listing after lists are lost, so that restored values reach it.
     package var listingPause: Duration { hold + min(grace, .seconds(3600)) }
 
     /// Whether a listed record is purged.
@@ -91,7 +91,7 @@ package struct PurgeRule: Sendable {
         return age(of: row) >= grace ? .remove : nil
     }
 
-    /// Whether a server has to wait for records before it hides the values that a list names.
+    /// Whether to delay a recent list, because the successors of its records may still be missing.
     package func mustWait(for list: PurgeList, arrived: FeedPosition, knownCount: UInt64) -> Bool {
         retention != .dropped && knownCount < list.knownCount
             && arrived <= FeedPosition(at: now + 60_000)

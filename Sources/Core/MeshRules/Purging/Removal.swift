@@ -2,11 +2,11 @@
 
 package import MeshReplication
 
-/// Why a key lost its records although no client deleted it.
+/// Why a key lost its records although no client deleted it. The change feed reports this.
 package enum Removal: String, Sendable {
-    /// Its retention ended, or its namespace was dropped. An archive keeps it.
+    /// Its retention ended, or its namespace was dropped. Downstream archives may keep the key.
     case expired
-    /// An operator erased it. An archive has to delete it too.
+    /// An operator erased it. Downstream archives have to delete the key too.
     case erased
 
     /// The cause of removals under a policy; nil if it lets no visible record expire.

@@ -3,7 +3,8 @@
 package import MeshCore
 package import MeshReplication
 
-/// Puts old tombstones on the purge lists, together with everything that they can have superseded.
+/// Selects old tombstones, and everything that they can have superseded, for the purge lists: the
+/// replicated lists of records that every server removes.
 ///
 /// A server that has missed a tombstone then learns from the list that its value is obsolete, so it
 /// may be offline for any time. See the article `Purging`.

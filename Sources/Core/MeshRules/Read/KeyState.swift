@@ -193,7 +193,6 @@ package struct KeyState: Sendable {
         value == nil && stored.withoutOverruledExpiries.contains(where: \.record.isExpiry)
     }
 
-    /// The shown version, if the key holds a value.
     package var value: StoredVersion? {
         versions.first.flatMap { $0.record.kind == .put ? $0 : nil }
     }

@@ -7,7 +7,6 @@ internal import MeshReplication
 package struct StoredRow: Sendable {
     package let held: HeldVersion
     package let bytes: [UInt8]
-    /// Whether nothing supersedes it.
     package let isLive: Bool
     /// When it arrived if it is live, and otherwise when it was superseded.
     package let position: FeedPosition

@@ -8,7 +8,7 @@ extension LogFamily {
     /// Whether other nodes' version vectors may depend on the lineage in a generation's first
     /// commit. A revocation then keeps that log valid even if it has no records.
     ///
-    /// - Parameter isByTime: Whether the revocation removes what was written after some time. A log
+    /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time. A log
     ///   without records cannot be dated, and other servers may hold an attacker's records of it.
     /// - Returns: False for a lineage summary that a first commit contradicts.
     func isReliedOn(_ generation: WriterGeneration, isByTime: Bool) -> Bool {

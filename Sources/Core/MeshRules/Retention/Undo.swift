@@ -34,9 +34,7 @@ package struct UndoShare: Hashable, Sendable {
     /// A 60-bit hash of the two nodes, which is too long for an attacker to craft a collision.
     private let pair: UInt64
 
-    /// The share in which a record is kept.
-    ///
-    /// The parts of files have shares of their own, or one file would displace all other history.
+    /// File chunks get shares of their own, because one file would otherwise evict all history.
     init(_ scope: Scope, of old: HeldVersion, by new: Dot) {
         var finder = Finder()
         self = finder.share(scope, of: old, by: new)

@@ -24,8 +24,8 @@ struct GapTracker {
     mutating func noteSkippedCells(
         in run: [AdmittedCommit], of received: ReceivedCommits, after: UInt64, work: inout Workspace
     ) -> Bool {
-        // A restored server may have forgotten that it settled these cells. Its neighbour still
-        // checks every increment that this server takes.
+        // A restored server opens no gap, because it may have cancelled these duplicates before and
+        // forgotten that. Its neighbour still checks every increment that this server applies.
         guard received.sender != .author, !isNewOrRestored,
             run.contains(where: { $0.merge == .counter })
         else { return false }
@@ -73,8 +73,8 @@ struct GapTracker {
                 unverified += list.count
             }
         }
-        // The increments are not remembered: they would displace newer entries, and the author
-        // detects a later retry of one by its own entry.
+        // No idempotency entries are stored for these increments, since they would evict newer
+        // ones. The author has its own entries, with which it detects a later retry.
         var cells: RetryDetection.LastCells = [:]
         let next: Dot = author.dotAfterHead(of: run.scope, in: work)
         for commit in admitted where commit.merge == .counter {

@@ -9,10 +9,10 @@ internal import MeshReplication
 struct NeighbourRequest {
     /// Stands in for the hash of the writes if the records do not show them.
     private static let unknownContent: Digest = .zero
-    /// One record suffices to store a request of up to this many writes.
+    /// A request of up to this many writes is stored even if only one of its records has arrived.
     private static let smallWriteCount: Int = 32
-    /// A request has at most this many scopes. Of a larger one, the commit must hold that fraction
-    /// of the writes, or a peer could fill the memory by declaring many and sending few.
+    /// For a larger request, the commit must hold at least 1/16 of the writes, as a request spans
+    /// at most 16 scopes. Otherwise a peer could fill the memory by declaring many and sending few.
     private static let scopesMax: Int = 16
 
     private let writeCount: Int

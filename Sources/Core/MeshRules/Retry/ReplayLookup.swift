@@ -180,7 +180,7 @@ struct ReplayLookup {
 
     // MARK: Increments
 
-    /// Whether some server has counted an increment. Throws if its name had another amount.
+    /// Whether some server has counted an increment. Throws if its ID was used for another amount.
     func isCounted(
         _ increment: NamedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
@@ -214,7 +214,7 @@ struct ReplayLookup {
         Receipt(dot: dot, live: live.map(\.dot), isNew: false, value: live.counterValue)
     }
 
-    /// The stored entries under an increment's name, except those of revoked or lost increments.
+    /// The idempotency entries of an increment, except those whose records are revoked or lost.
     private func entries(for increment: NamedIncrement, in work: Workspace) -> [IdempotencyEntry] {
         let (scope, key) = (increment.counter.scope, increment.counter.key)
         let names: [String] = [increment.entries.own, increment.entries.neighbours]

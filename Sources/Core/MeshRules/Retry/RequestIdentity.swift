@@ -4,8 +4,8 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Identifies a request across retries: its idempotency key in the form that records carry, and a
-/// hash of its content. The static functions build the names of idempotency entries.
+/// Identifies a request across retries, by hashes of its idempotency key and of its content. The
+/// static functions build the lookup keys of idempotency entries, which store responses.
 final class RequestIdentity: Sendable {
     let name: [UInt8]
     let hash: Digest

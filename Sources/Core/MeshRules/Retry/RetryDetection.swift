@@ -20,7 +20,7 @@ struct RetryDetection {
 
     private var header: CommitHeader { admitted.commit.header }
 
-    /// The first record of each request in the commit, as a trace under the request's name.
+    /// A trace of each request in the commit, built from its first record and keyed by request ID.
     var traces: [[UInt8]: RequestTrace] {
         var traces: [[UInt8]: RequestTrace] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {

@@ -6,10 +6,12 @@ internal import MeshReplication
 package enum UnknownOutcome: Hashable, Sendable {
     /// The counter is high enough, so the server with the rights to it could apply another attempt.
     case rightsElsewhere(FloorShortage)
+    /// Another server has applied the request, and only some of its records have arrived.
     case partlyReplicated
     case catchingUp
     case rightsUnconfirmed
     case attemptWaiting
+    /// Not every server of the site has promised never to apply an earlier attempt.
     case notFenced
 }
 

@@ -5,9 +5,11 @@ internal import MeshCrypto
 package import MeshReplication
 package import MeshTrust
 
-/// Plans the cutoff of one log for a revocation: the sequence number up to which it stays valid.
+/// Decides how much of one log stays valid when its author, such as a stolen server, is revoked.
 ///
-/// The store adds the log's commits in order until `isDecided`, and then calls `cutoff`.
+/// The result is a *cutoff*, the last valid sequence number, and an *inventory*, the hashes of the
+/// valid commits. The inventory keeps a thief from signing other commits below the cutoff. The
+/// store adds the log's commits in order until `isDecided`, and then calls `cutoff`.
 package struct CutoffPlan {
     private let log: LogName
     private let frontier: UInt64
@@ -38,12 +40,14 @@ package struct CutoffPlan {
         }
     }
 
-    /// A field that only got a lifetime keeps its old timestamp.
+    /// When a record was written. A field that was rewritten only to renew its time to live keeps
+    /// its old timestamp, so the time of the renewal is used.
     private static func time(of record: Record) -> HybridTime {
         record.isAutomatic ? record.lifetime?.start ?? record.stamp : record.stamp
     }
 
-    /// The cutoff and its inventory (lists of the valid commits); nil if the log is not needed.
+    /// Returns the cutoff and the encoded lists of its inventory, which is empty if it could be
+    /// incomplete. Returns nil if the log has no records and no other log depends on it.
     package func cutoff(
         of held: HeldHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
     ) -> (cut: Revocation.Cutoff, lists: [[UInt8]])? {
@@ -59,20 +63,22 @@ package struct CutoffPlan {
         )
     }
 
-    /// Whether this server knows all valid commits. It may not if data is corrupt, or if revoked
-    /// records may have superseded commits that therefore never arrived.
+    /// Whether this server knows the hash of every valid commit. It does not if the log is corrupt.
+    /// Nor does it if a truncated log has a gap: peers never send superseded commits, and the
+    /// revocation may make those live again.
     private func isComplete(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
         guard let head = family.heads[log.author.generation], head.firstHole == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
         else { return false }
+        // A gap of one record is harmless: it is one commit, whose hash is `next.previous`.
         let hasGap = zip(chain, chain.dropFirst()).contains { header, next in
             header.last < through && next.first > header.last + 2
         }
         return through == frontier || !hasGap
     }
 
-    /// Includes commits that are known only as the predecessor of a stored one, since another
-    /// server may hold them. The evidence of forks is included too.
+    /// Encodes the inventory. It includes the headers that prove forks, and the commits known only
+    /// by the hash in their successor, since another server may store those.
     private func lists(of held: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
         var valid: [Digest] = []
         for header in held.chain + held.evidence.map(\.header) {
@@ -84,7 +90,7 @@ package struct CutoffPlan {
     }
 }
 
-/// Every header that a server holds of one log.
+/// The headers that a server stores of one log: its commits, its last header and proofs of forks.
 package struct HeldHeaders {
     /// In sequence order.
     package let commits: [CommitHeader]

@@ -20,11 +20,10 @@ struct RevocationCleanup {
 
     private let retired: Set<NodeID>
     private var phase = Phase.findingCutoffs
-    /// These wait until their records are archived.
+    /// The deletions, which are applied only after their records have been archived.
     private var removals: [StoreChange] = []
     /// What the first phase reads.
     let reads: ReadSet
-    /// The ranges that were removed.
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
     /// The logs whose heads must move back.
     private(set) var truncatedLogs: Set<LogName> = []

@@ -2,10 +2,10 @@
 
 package import MeshCore
 
-/// Decides when a server may base an access decision on a scope that may be incomplete.
+/// Decides when a new or restored server may check access against a scope, such as that of tokens.
 ///
-/// A refusal is final for the client, so it waits until the scope is confirmed. An acceptance waits
-/// only while the scope is known to be incomplete, or while a peer may be about to say so.
+/// Denying access is final for the client, so it waits until a peer confirms that the scope is
+/// complete. Granting it waits only if records are known to be missing, or briefly after a start.
 package struct CatchUp: Sendable {
     /// How long after its start a server with old data waits for an anti-entropy round.
     package static let gracePeriod = Duration.seconds(10)
@@ -25,7 +25,6 @@ package struct CatchUp: Sendable {
     package var startedEmpty = false
     private var evidence: [Scope: Evidence] = [:]
 
-    /// A server whose database is complete.
     package init() {}
 
     /// Records a finding. A confirmation is final.

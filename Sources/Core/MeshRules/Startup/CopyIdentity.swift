@@ -13,7 +13,7 @@ package struct CopyIdentity: Sendable {
     private let certificate: [UInt8]
     private let isRefilling: Bool
 
-    /// - Parameter isRefilling: Whether the database is marked as new or restored.
+    /// - Parameter copyID: A value from the storage backend that changes if the database is copied.
     package init(copyID: UInt64, certificate: [UInt8], isRefilling: Bool) {
         self.copyID = copyID
         self.certificate = Blake2b.hash(certificate).array

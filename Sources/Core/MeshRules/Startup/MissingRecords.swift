@@ -11,7 +11,6 @@ package struct MissingRecords: Sendable {
     /// This server's own writes that were not salvaged, and are not known to be at a peer.
     package var ownWrites: [LogName: [ClosedRange<UInt64>]] = [:]
 
-    /// Nothing is missing.
     package init() {}
 
     /// Whether peers may hold records of a scope that are absent here, or newer ones.

@@ -151,6 +151,7 @@ struct LogWriter {
         _ version: HeldVersion, supersededBy record: Record
     ) -> Bool {
         if let entry = version.cell?.entries.last {
+            // A counter cell lists its last 64 increments, so every 64th cell together lists all.
             return entry.count.isMultiple(of: UInt64(CounterSpecification.recentMax))
         }
         return RequestInfo(version.record.extensions).map {

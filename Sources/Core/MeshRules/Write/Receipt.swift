@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 
-/// The result of one write.
+/// The result of one write, which is returned to the client and stored for its retries.
 package struct Receipt: Sendable {
     /// Identifies the new version; nil if the write needed no record.
     package let dot: Dot?

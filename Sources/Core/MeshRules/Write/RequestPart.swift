@@ -3,7 +3,10 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The writes of one scope, as a part of a request, with the names of its idempotency entries.
+/// The writes of a client's request to one scope, prepared for a transaction.
+///
+/// It combines a `WriteRequest.Part` with the request's options, which are documented there, and
+/// with the keys under which the responses to earlier attempts are stored (idempotency entries).
 final class RequestPart: Sendable {
     let scope: Scope
     let writes: [Write]
@@ -12,13 +15,13 @@ final class RequestPart: Sendable {
     let positions: BatchPositions
     /// The index of this part's first write in the request.
     let start: Int
-    /// How many writes the request has.
+    /// The number of writes in all parts of the request.
     let count: Int
     let identity: RequestIdentity?
-    /// See `WriteRequest.author`.
     let author: Author?
     let isDryRun: Bool
-    /// The entries of this server and of its neighbours. They are empty if `naming` is nil.
+    /// The keys of the responses that this server and its neighbours gave to earlier attempts. Both
+    /// are empty if the request has no idempotency key.
     let entries: (own: String, neighbours: String)
     let origin: WriteOrigin?
     private let increments: [NamedIncrement?]
@@ -43,7 +46,7 @@ final class RequestPart: Sendable {
         }
     }
 
-    /// Returns nil for other writes, and if the request has no idempotency key.
+    /// Returns nil if the write is not an increment, or if the request has no idempotency key.
     func increment(at index: Int) -> NamedIncrement? {
         increments.isEmpty ? nil : increments[index]
     }
@@ -61,7 +64,7 @@ final class RequestPart: Sendable {
     }
 }
 
-/// An increment that a request asks for, with the names of its idempotency entries.
+/// A counter increment, with the keys under which earlier attempts of it are recorded.
 final class NamedIncrement: Sendable {
     let value: Increment
     let counter: KeyName

@@ -16,8 +16,8 @@ package struct SeriesAllocator {
     package static let headerKey: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
-    /// The header counts series, and its owner is the copy of the database. A series
-    /// counts numbers, and its owner is the header's id.
+    /// The stored form of both kinds of entry. In the header, `owner` is the database's copy ID and
+    /// `count` the number of series. In a series, they are the header's `id` and the last number.
     private struct Tally {
         let owner: UInt64
         let id: UInt64
@@ -53,7 +53,6 @@ package struct SeriesAllocator {
 
     static func endAllSeries(in work: inout Workspace) { work.setMetadata(headerKey, to: [0]) }
 
-    /// Shortens a text to 64 bits.
     package static func hash(_ text: String) -> UInt64 {
         Blake2b.hash(Array(text.utf8)).array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }

@@ -32,11 +32,11 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     /// This server has promised never to apply the request.
     case fenced(RequestFence.Reason)
     case outcomeUnknown(UnknownOutcome)
-    /// The generation that the request names has ended.
+    /// The writer generation that the request requires has ended.
     case generationEnded
     /// The request exceeds the limit that the message names.
     case limit(String)
-    /// The caller's own validation failed. See `WriteRequest.Part.objection`.
+    /// The value violates its schema. See `WriteRequest.Part.validationError`.
     case objection(String)
     /// The write with this index in a client's batch was refused.
     indirect case inBatch(Int, WriteRefusal)
@@ -60,7 +60,6 @@ package struct FloorShortage: Hashable, Sendable {
 }
 
 extension FloorShortage: CustomStringConvertible {
-    /// The explanation for the client.
     package var description: String {
         let left = "'\(lacking.key)' has \(value) left"
         return holders.isEmpty

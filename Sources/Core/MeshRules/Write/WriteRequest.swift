@@ -11,15 +11,15 @@ package struct Write: Sendable {
     package var condition: Condition
     /// The time to live of a put or patch, within `Lifetime.validSeconds`.
     package var ttlSeconds: UInt32?
-    /// Whether a deletion is a server's expiry of the key.
+    /// Whether the server issues this deletion itself, because the key's time to live has passed.
     package var isExpiry: Bool = false
-    /// The series from which a log entry takes its receipt number.
+    /// Asks for the entry to be numbered consecutively within this series, as for sales receipts.
     package var series: String?
 
     package enum Effect: Hashable, Sendable {
         case put(contentType: String, body: [UInt8])
         case delete
-        /// Adds to a counter. With a floor, a negative amount may not take it below zero.
+        /// Adds to a counter. With `hasFloor`, a decrement must not take the counter below zero.
         case increment(Int64, hasFloor: Bool = false)
         /// Applies a JSON merge patch (RFC 7396).
         case patch([UInt8])
@@ -62,7 +62,6 @@ package struct Write: Sendable {
         }
     }
 
-    /// A precondition on the state of a key.
     package indirect enum Condition: Hashable, Sendable {
         case none
         /// The key's entity tag is one of these.
@@ -104,14 +103,14 @@ package struct Write: Sendable {
     }
 }
 
-/// Writes to one or more scopes, which this server applies atomically.
+/// A client's writes, which this server applies atomically. They are grouped into one part for each
+/// scope (unit of replication).
 package struct WriteRequest: Sendable {
-    /// Writes of one scope.
     package struct Part: Sendable {
         package var scope: Scope
         package var writes: [Write]
-        /// A validation error that the caller has found. It is ignored if the writes were applied
-        /// before, because a retry must get the first attempt's response whatever has changed.
+        /// A validation error that the caller has found, which refuses the request. It is ignored
+        /// for a retry of applied writes, which must succeed even if the schema has changed since.
         package var objection: WriteRefusal?
         /// Validates the objects that the patches would produce. Retries are exempt, as above.
         package var validator: PatchResult.Validator?
@@ -127,19 +126,20 @@ package struct WriteRequest: Sendable {
     package var first: Part
     /// Each scope appears in only one part.
     package var others: [Part]
-    /// The idempotency key, and a hash of the request.
+    /// The client's idempotency key (`name`), and a hash of the request's content.
     package var idempotency: (name: String, request: Digest)? {
         didSet { identity = idempotency.map(RequestIdentity.init) }
     }
     /// `idempotency` in the form that records and the store use.
     private(set) var identity: RequestIdentity?
-    /// Is attached to the records, except those of counters.
+    /// The connector that sent the request. All records except those of counters are marked so.
     package var origin: WriteOrigin?
     /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
     package var isRetry: Bool = false
-    /// The generation that must write the records, so that they follow earlier ones in its log.
+    /// If set, the request is refused unless this server still writes as this author. That puts the
+    /// records in the same log as earlier ones, as the chunks of a file require.
     package var author: Author?
-    /// Whether the request is only checked. It gets receipts only for what was applied before.
+    /// Whether to validate without writing. Only writes that were applied before get receipts.
     package var isDryRun: Bool = false
 
     package init(

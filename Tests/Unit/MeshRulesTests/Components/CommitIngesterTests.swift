@@ -11,7 +11,8 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
-/// A *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
+/// Feeds peers' messages to the rules of one transaction, without a store (see `RulesFixture`). A
+/// *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
 @Suite struct `The commit ingester` {
     @Test func `advances the frontier once for a run that arrives twice`() throws {
         var fixture = try RulesFixture()
@@ -88,6 +89,7 @@ private let scope: Scope = RulesFixture.registers
     }
 }
 
+/// A log forks if its author signs two commits with the same sequence numbers.
 @Suite struct `The fork resolver` {
     @Test(arguments: [[0, 1], [1, 0]])
     func `keeps the lower hash and holds the loser for its author`(order: [Int]) throws {

@@ -72,6 +72,7 @@ import Testing
     }
 
     @Test func `a summary is not used once a settled cell is removed or referred to`() {
+        // Each case is a set of cells, and how many of them stay active under a new summary.
         let changes: [([HeldVersion], Int)] = [
             (Array(live.dropFirst()), 1),
             (live + [version(of: other, generations: 8000..<8001, named: 70)], 3),

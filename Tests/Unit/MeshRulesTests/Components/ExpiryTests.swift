@@ -28,6 +28,8 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
     return KeyLifetime(versions)
 }
 
+/// A timer counts down a key's time to live in milliseconds of the server's running time. Downtime
+/// counts only between wall-clock readings that peers have confirmed, less a five-minute margin.
 @Suite struct `An expiry timer` {
     private func timer(
         _ key: KeyLifetime?, after earlier: ExpiryTimer? = nil, running: UInt64,
@@ -60,6 +62,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
     }
 }
 
+/// Servers take turns of five seconds to delete an expired key, so that usually only one does.
 @Suite struct `The expiry duty` {
     /// The first second at which server 5 expires a key that server 9 of the shop wrote.
     private func turn(at site: String, shop: [ExpiryDuty.Peer]?) throws -> Int? {

@@ -10,6 +10,8 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
+/// A node that may have lost writes switches to a new writer generation, which has new logs. It
+/// normally also begins a new feed epoch, which invalidates the consumers' cursors.
 @Suite struct `The local author` {
     @Test func `leaves its initial generation only once`() throws {
         var fixture = try RulesFixture()

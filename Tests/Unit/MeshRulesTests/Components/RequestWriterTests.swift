@@ -10,6 +10,8 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
+/// Applies clients' requests within one transaction, without a store (see `RulesFixture`). All that
+/// `request` builds share one idempotency key, so a repeated one is a retry.
 @Suite struct `The request writer` {
     private func request(_ text: String) throws -> WriteRequest {
         WriteRequest(
@@ -91,6 +93,7 @@ private let scope: Scope = RulesFixture.registers
     }
 }
 
+/// Rights are the part of a bounded counter's value that a server may subtract on its own.
 @Suite struct `A transfer of rights` {
     private func transfer(_ amount: Int64, on fixture: inout RulesFixture) throws {
         let request = RightsRequest(
