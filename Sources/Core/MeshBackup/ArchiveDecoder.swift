@@ -12,6 +12,7 @@ package struct ArchiveDecoder {
         case content(ArraySlice<UInt8>)
     }
 
+    /// The part of the tar archive that comes next. `records` are pax extended header records.
     private enum State {
         case header(records: [UInt8])
         case records(count: Int)
@@ -33,7 +34,6 @@ package struct ArchiveDecoder {
 
     package init() {}
 
-    /// Consumes the next piece of input.
     package mutating func decode(_ bytes: [UInt8]) throws(BackupError) -> [Event] {
         var (input, events) = (bytes[...], [Event]())
         while !input.isEmpty {

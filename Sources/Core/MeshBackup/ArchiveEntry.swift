@@ -17,7 +17,6 @@ package struct ArchiveEntry: Hashable, Sendable {
     /// Relative to the data directory.
     package let path: String
     package let kind: Kind
-    /// The permission bits.
     package let mode: UInt32
 
     package init(_ path: String, _ kind: Kind, mode: UInt32 = 0o600) {

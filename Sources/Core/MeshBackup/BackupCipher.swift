@@ -4,7 +4,6 @@ internal import MeshCrypto
 
 /// The envelope of an encrypted backup. `Documentation/Internals/BackupFormat.md` specifies it.
 package enum BackupCipher {
-    /// The start of an encrypted backup.
     package static let magic = Array("holdfast-encrypted-backup-1\n".utf8)
     /// The length of every message but the last, which is shorter.
     static let messageByteCount = 1 << 16
@@ -25,7 +24,6 @@ package enum BackupCipher {
             preamble = try magic + PassphraseBox.encrypt(key, under: passphrase) + stream.header
         }
 
-        /// Returns the next piece of output.
         package mutating func encrypt(_ bytes: [UInt8]) -> [UInt8] {
             var (output, rest) = (preamble, (pending + bytes)[...])
             while rest.count >= messageByteCount {
@@ -55,7 +53,6 @@ package enum BackupCipher {
         /// Expects input that starts with `magic`.
         package init(passphrase: [UInt8]) { self.passphrase = passphrase }
 
-        /// Returns the next piece of the archive.
         package mutating func decrypt(_ bytes: [UInt8]) throws(BackupError) -> [UInt8] {
             var (output, rest) = ([UInt8](), (pending + bytes)[...])
             if stream == nil, rest.count >= Self.preambleByteCount {

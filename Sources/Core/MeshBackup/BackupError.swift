@@ -2,13 +2,10 @@
 
 /// Why the bytes of a backup were refused.
 package enum BackupError: Error, Hashable, CustomStringConvertible {
-    /// The input does not start like a backup.
     case notABackup
-    /// The input ends early.
     case truncated
     /// The input was modified. The text says which check failed.
     case corrupt(String)
-    /// The backup has a format that this program does not know.
     case newerFormat
     /// The key of an encrypted backup cannot be recovered, and why.
     case locked(String)

@@ -4,12 +4,11 @@
 package struct BackupManifest: Codable, Sendable {
     /// The name of the entry.
     package static let path = "holdfast-backup.json"
-    /// The largest manifest that is read.
     package static let byteCountMax = 1 << 16
     /// The highest format that this program reads.
     package static let currentFormat = 2
 
-    /// 1 with an SQLite database, which earlier releases can read, and 2 with tables.
+    /// 1 if the archive has an SQLite file, which older versions can read; 2 for PostgreSQL tables.
     package let format: Int
     /// The mesh's name.
     package let mesh: String

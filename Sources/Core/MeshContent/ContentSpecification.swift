@@ -10,7 +10,6 @@ package enum ContentSpecification {
     /// The namespace in which the centre writes a heartbeat under the key `time`, from which a site
     /// learns how stale its data may be.
     package static let heartbeatNamespace = "_fresh"
-    /// The media type of a release's record.
     package static let contentType = "application/vnd.mesh.release"
     /// The limits of one release.
     package static let filesMax = 100_000
@@ -41,8 +40,7 @@ package struct ContentTuning: Sendable {
     /// The limit on the bytes in flight from one LAN peer.
     package var lanWindow = 4 << 20
     /// The initial limit on the bytes in flight from one WAN peer. It grows while latency is
-    /// minimal and shrinks when responses queue, so that content hardly delays the replication of
-    /// records.
+    /// minimal and shrinks when responses queue, so that content hardly delays records.
     package var wanWindow = 320 << 10
     package var wanWindowMin = 256 << 10
     package var wanWindowMax = 4 << 20

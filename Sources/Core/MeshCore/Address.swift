@@ -15,6 +15,7 @@ public struct Address: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Creates an address; nil unless `host` is printable ASCII with colons only inside brackets.
     public init?(host: String, port: UInt16) {
         let inner = Self.withoutBrackets(host)
+        // The colon and the port take up to six bytes.
         guard port > 0, !inner.isEmpty, host.utf8.count <= Self.byteCountMax - 6,
             host.utf8.allSatisfy({ (0x21...0x7e).contains($0) }),
             inner.utf8.count < host.utf8.count || !host.contains(":"),

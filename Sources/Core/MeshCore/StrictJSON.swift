@@ -67,7 +67,6 @@ package struct StrictJSON {
         return true
     }
 
-    /// Creates an error at the current offset.
     package func failure(_ reason: String) -> Failure { Failure(reason: reason, offset: offset) }
 
     private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
@@ -154,7 +153,6 @@ package struct StrictJSON {
         return nil
     }
 
-    /// The number of elements read so far from one array.
     package struct Elements { fileprivate var count = 0 }
 
     package mutating func beginArray() throws(Failure) -> Elements {
@@ -230,7 +228,6 @@ package struct StrictJSON {
         return Array(bytes[start..<offset])
     }
 
-    /// Validates and skips the next value.
     package mutating func skipValue() throws(Failure) {
         skipSpace()
         switch next {

@@ -22,7 +22,8 @@ public struct WriterGeneration: Hashable, Comparable, Sendable {
     /// Values from this one upwards are reserved for summaries.
     public static let firstSummary = WriterGeneration(0xffff << 48)
 
-    /// Whether it has no records and only lists earlier generations, so their logs can be dropped.
+    /// Whether this is a summary: a generation without records, which only lists the node's earlier
+    /// generations so that their logs can be dropped.
     public var isSummary: Bool { self >= Self.firstSummary }
 
     /// Orders by value, which gives lists a canonical encoding. The order is not chronological.

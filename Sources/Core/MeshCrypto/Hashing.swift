@@ -5,7 +5,6 @@ package import MeshCore
 
 /// BLAKE2b (RFC 7693) through libsodium.
 package enum Blake2b {
-    /// The 256-bit hash of `bytes`.
     package static func hash(_ bytes: [UInt8]) -> Digest {
         Digest(filling: { crypto_generichash($0, 32, bytes, UInt64(bytes.count), nil, 0) })
     }

@@ -32,7 +32,6 @@ package enum ChaChaPoly {
     /// The bytes that encryption adds.
     package static let tagByteCount = 16
 
-    /// Encrypts and authenticates.
     package static func encrypt(
         _ plain: [UInt8], key: Bytes32, counter: UInt64, authenticating data: [UInt8]
     ) -> [UInt8] {
@@ -69,7 +68,6 @@ package enum ChaChaPoly {
 package enum NoiseHash {
     package static let byteCount = 64
 
-    /// BLAKE2b-512.
     package static func hash(_ bytes: [UInt8]) -> [UInt8] {
         var out = [UInt8](repeating: 0, count: byteCount)
         crypto_generichash(&out, byteCount, bytes, UInt64(bytes.count), nil, 0)

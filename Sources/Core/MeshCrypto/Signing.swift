@@ -13,16 +13,20 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case commit = "MESH1 commit"
     case link = "MESH1 link"
     case presence = "MESH1 presence"
+    /// A member's statement of whether it can reach a member of another site.
     case vouch = "MESH1 vouch"
     case report = "MESH1 report"
+    /// A delegation of the right to publish content.
     case charter = "MESH1 charter"
     case release = "MESH1 release"
     case revocation = "MESH1 revoke"
     case policy = "MESH1 policy"
+    /// An operator's definition of a namespace.
     case definition = "MESH1 define"
     case secret = "MESH1 secret"
     case fleet = "MESH1 fleet"
     case approval = "MESH1 approve"
+    /// An acknowledgement that a replica has stored a log.
     case holding = "MESH1 holding"
     case erasure = "MESH1 erase"
     case erasedKey = "MESH1 erased key"
@@ -53,7 +57,6 @@ package struct Signature: Hashable, Sendable {
     /// R, then S.
     package let bytes: [UInt8]
 
-    /// Takes exactly 64 bytes.
     package init?(_ bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes

@@ -53,7 +53,6 @@ package struct SecretStream {
         crypto_secretstream_xchacha20poly1305_init_pull(&state, header, key)
     }
 
-    /// Encrypts the next message.
     package mutating func encrypt(_ message: [UInt8], isFinal: Bool) -> [UInt8] {
         var box = [UInt8](repeating: 0, count: message.count + Self.overhead)
         crypto_secretstream_xchacha20poly1305_push(

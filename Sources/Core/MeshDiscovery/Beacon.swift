@@ -9,7 +9,6 @@ internal import MeshCrypto
 /// only makes a rate-limited dial to the source address. `BeaconFormat` specifies the layout.
 package struct Beacon: Hashable, Sendable {
     package static let magic: [UInt8] = Array("MSHB".utf8)
-    /// The version of the layout.
     package static let version: UInt8 = 1
     /// Longer datagrams are dropped without being parsed.
     package static let byteCountMax = 256

@@ -25,7 +25,6 @@ package struct DialFailure: Hashable, Sendable {
     }
 
     package let cause: Cause
-    /// A human-readable explanation.
     package let reason: String
 
     package init(_ cause: Cause, _ reason: String) {

@@ -346,7 +346,7 @@ package struct DialPlan: Sendable {
         let mayRecover: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
         let isDown: Bool = failure.cause.isNetworkFailure || mayRecover
         var backoff = backoff(of: target, failing: isDown ? now.since(since) : nil)
-        // Anyone who has received a beacon can replay it.
+        // A beacon can be replayed, so enforce the minimum. The factor offsets the jitter of -25 %.
         if target.source == .beacon { backoff = max(backoff, tuning.beaconBackoff * 1.34) }
         target.nextDial = now.advanced(by: entropy.jittered(backoff, by: 0.25))
         targets[address] = target

@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// Decides which seeds a server dials while the fleet's seeds change.
+/// Decides which seeds (the centre's addresses) a server dials while an operator changes them.
 ///
 /// New seeds are dialled beside the previous ones, and replace them only after one has led to the
 /// centre. So a mistyped address disconnects nobody, and a move can be announced in advance.
@@ -16,7 +16,6 @@ package struct SeedSelection: Equatable, Sendable {
     /// Whether this is the only central server, so that the fleet's seeds lead to no other.
     package var isOnlyCentre = false
 
-    /// Starts from the seeds that are on disk.
     package init(configured: [Address], proven: [Address]) {
         self.configured = Set(configured)
         self.proven = Set(proven)

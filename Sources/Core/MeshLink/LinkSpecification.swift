@@ -12,13 +12,11 @@ package enum LinkSpecification {
     package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
-    /// The first version that accepts a root document with more than `legacyCountMax` allowlisted
-    /// signatures.
+    /// The first version that accepts an allowlist longer than `Allowlist.legacyCountMax`.
     package static let largeRootVersion: UInt8 = 4
     /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.
     package static let preambleByteCount = 12
     package static let handshakeBytesMax = 4096
-    /// The size limit of an encrypted frame.
     package static let frameBytesMax = 65_535
     /// A frame's payload excludes its authentication tag and its flag byte.
     package static let fragmentBytesMax = frameBytesMax - 16 - 1

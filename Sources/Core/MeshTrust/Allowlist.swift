@@ -7,8 +7,7 @@ package import MeshCrypto
 ///
 /// A signature does not prove when it was made. An operator who retires a key therefore lists what
 /// it has legitimately signed so far, and every other signature by it is invalid. The root document
-/// contains the list's hash, so both change together. The format is in the article
-/// `TrustDocuments`.
+/// contains the list's hash, so both change together. See the article `TrustDocuments`.
 package struct Allowlist: Hashable, Sendable {
     package static let countMax = 524_288
     /// The most entries that servers before wire version 4 accept.

@@ -177,6 +177,7 @@ package final class Certificate: Hashable, Sendable {
             return true
         }
         var fields = WireReader(body)
+        // Skip the node ID and the link key.
         guard (try? fields.take(64)) != nil,
             let ticket = try? fields.medium("ticket", limit: byteCountMax),
             let key: Bytes32 = try? fields.bytes32()
@@ -184,7 +185,6 @@ package final class Certificate: Hashable, Sendable {
         return root.status(of: key, as: .enrol, of: ticket, for: .ticket) == .retired
     }
 
-    /// Whether a grant allows `verb` in `scope`.
     package func allows(_ verb: Verb, _ scope: Scope) -> Bool {
         if case .group(let name) = scope.audience, let isMember = groupOverrides[name] {
             return isMember && verb != .govern
@@ -207,7 +207,6 @@ package final class Certificate: Hashable, Sendable {
         Set(ticket.groups + groupOverrides.keys).filter { groupOverrides[$0] ?? true }.sorted()
     }
 
-    /// The same certificate with other overrides.
     package func overriding(groups: [String: Bool]) -> Certificate {
         groups == groupOverrides ? self : Certificate(self, adding: nil, groups: groups)
     }

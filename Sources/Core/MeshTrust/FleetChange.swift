@@ -3,12 +3,11 @@
 package import MeshCore
 package import MeshCrypto
 
-/// An operator's change to something that tickets first set: a site's groups or the fleet's seeds.
+/// An operator's change to a site's groups, or to the seeds (the centre's addresses). It overrides
+/// the values that servers received in their enrolment tickets.
 ///
-/// An enrol key signs it, so any server can carry it and none can forge it. The layout is in the
-/// article `FleetChangeFormat`.
+/// An enrol key signs it, so no server can forge it. See the article `FleetChangeFormat`.
 package struct FleetChange: Hashable, Sendable {
-    /// What a change sets.
     package enum Setting: Hashable, Sendable {
         /// Whether the edge servers of a site belong to a group, whatever their tickets say.
         case membership(group: String, site: String, isMember: Bool)
@@ -20,15 +19,12 @@ package struct FleetChange: Hashable, Sendable {
     package static let namespace = "_fleet"
     /// Every server holds every change.
     package static let scope = Scope(namespace: namespace, audience: .all)
-    /// The media type of a change's record.
     package static let contentType = "application/vnd.mesh.fleet-change"
-    /// The longest encoded change, in bytes.
     package static let byteCountMax = 4608
 
     package let setting: Setting
     /// Milliseconds since 1970 by the signer's clock. Orders the changes of one setting.
     package let created: UInt64
-    /// The signed body.
     package let document: SignedDocument
 
     /// Signs a change. The caller has validated the names and the number of seeds.
@@ -116,7 +112,6 @@ package struct FleetChange: Hashable, Sendable {
 }
 
 extension FleetChange.Setting: CustomStringConvertible {
-    /// The change as an operator reads it.
     package var description: String {
         switch self {
         case .membership(let group, let site, true): "add \(site) to group \(group)"

@@ -3,9 +3,9 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The merge of all valid fleet changes: one last-writer-wins register for each setting.
+/// The sites' groups and the centre's seed addresses, merged from operators' `FleetChange`s.
 ///
-/// It depends only on the set of changes, so order, repetition and replay make no difference.
+/// Each setting is a last-writer-wins register, so order and repetition make no difference.
 package struct FleetState: Equatable, Sendable {
     private struct Membership: Equatable {
         var latest: FleetChange
@@ -47,7 +47,6 @@ package struct FleetState: Equatable, Sendable {
         return true
     }
 
-    /// Merges the changes of another state.
     package mutating func merge(_ other: FleetState) {
         for (id, change) in other.changes where changes[id] == nil { insert(change) }
     }
@@ -80,10 +79,10 @@ package struct FleetState: Equatable, Sendable {
         return certificate.overriding(groups: ticket.isCentral ? [:] : groups(of: ticket.site))
     }
 
-    /// A certificate with every group that its server has ever belonged to.
+    /// Returns the certificate with every group that its server has ever belonged to.
     ///
-    /// Records are admitted by this one. It only grows, so all servers admit the same records
-    /// whether they receive them before or after a removal.
+    /// Incoming records are validated against the result. Its groups only grow, so all servers
+    /// accept the same records whether they receive them before or after a removal.
     package func cumulative(_ certificate: Certificate) -> Certificate {
         let ticket = certificate.ticket
         let entries = ticket.isCentral ? nil : memberships[ticket.site]
@@ -99,6 +98,6 @@ package struct FleetState: Equatable, Sendable {
 }
 
 extension Scope {
-    /// Whether a group holds it, so that fleet changes decide who does.
+    /// Whether the audience is a group, so that fleet changes decide who replicates the scope.
     package var isOfGroup: Bool { if case .group = audience { true } else { false } }
 }

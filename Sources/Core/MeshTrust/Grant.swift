@@ -38,7 +38,6 @@ package struct Grant: Hashable, Sendable {
         (self.verb, self.namespace, audience, self.range) = (verb, namespace, nil, range)
     }
 
-    /// Whether the grant allows `verb` in `scope`.
     package func covers(_ verb: Verb, _ scope: Scope) -> Bool {
         self.verb == verb && (namespace ?? scope.namespace) == scope.namespace
             && covers(scope.audience)
@@ -91,7 +90,7 @@ package struct Grant: Hashable, Sendable {
     /// The grants of a central server, which may do everything.
     package static let central = Verb.allCases.map { Grant($0) }
 
-    /// The grants in a sharded centre: a range of sites, the server's site and the shared one.
+    /// The grants of a shard of the centre: its range, its own site and the shared site `centre`.
     package static func partition(_ range: SiteRange, site: String, centre: String) -> [Grant] {
         Verb.allCases.flatMap { verb in
             [Grant(verb, range: range)] + [site, centre].map { Grant(verb, audience: .site($0)) }

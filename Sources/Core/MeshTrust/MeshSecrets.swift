@@ -28,11 +28,11 @@ package struct MeshSecret: Hashable, Sendable {
 /// It contains the new secret, so it is sent only over links to members. The format is in the
 /// article `TrustDocuments`.
 package struct SecretDocument: Hashable, Sendable {
+    /// A length, the body (version, epoch, secret, extension count), the key and the signature.
     package static let byteCount = 2 + bodyByteCount + 32 + Signature.byteCount
     private static let bodyByteCount = 1 + 4 + 32 + 1
 
     package let secret: MeshSecret
-    /// The signed bytes.
     package let body: [UInt8]
     private let key: Bytes32
     package let encoded: [UInt8]

@@ -67,13 +67,11 @@ package struct PartitionMap: Equatable, Sendable {
         return shares
     }
 
-    /// The share that contains a site.
     package func share(of site: String) -> Share {
         let slot = SiteRange.slot(of: site)
         return shares.first { $0.range.slots.contains(slot) } ?? Share(range: .all, owner: nil)
     }
 
-    /// The ranges that a partition owns.
     package func ranges(ownedBy site: String) -> [SiteRange] {
         shares.filter { $0.owner == site }.map(\.range)
     }

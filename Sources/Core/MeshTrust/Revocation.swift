@@ -63,7 +63,6 @@ package struct Revocation: Hashable, Sendable {
     package let serials: [[UInt8]]
     /// False if a retired key signed it and the root document's allowlist omits it.
     package let isTrusted: Bool
-    /// The signed bytes.
     package let body: [UInt8]
     package let encoded: [UInt8]
 
@@ -99,6 +98,7 @@ package struct Revocation: Hashable, Sendable {
         let body = body(
             of: .zero, created: 0, reason: reason, span: .all, cutoffs: cutoffs, serials: maxSerials
         )
+        // The envelope adds a 2-byte length, a 32-byte key and the signature.
         return body.count + spanByteCountMax + 2 + 32 + Signature.byteCount <= byteCountMax
     }
 

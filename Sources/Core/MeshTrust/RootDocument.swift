@@ -8,8 +8,7 @@ package import MeshCrypto
 /// The mesh ID is the hash of the first version, so anyone who knows the ID can verify the
 /// document. Keys are rotated by appending a version, which a threshold of both the previous and
 /// the new root keys must sign. All versions are retained, so a host that was offline for a year
-/// can verify the chain from the version that it knows. The format is in the article
-/// `TrustDocuments`.
+/// can verify the chain from the version that it knows. See the article `TrustDocuments`.
 ///
 /// It is an immutable class, so that a copy costs one retain.
 package final class RootDocument: Sendable {

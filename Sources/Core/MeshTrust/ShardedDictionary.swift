@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A growing dictionary that is cheap to change while copies of it exist.
+/// A grow-only dictionary that is cheap to change while copies of it exist.
 ///
-/// `Dictionary` then copies every entry. This type copies a table of at most 256 shards, and the
-/// one shard that changes. Its order differs between processes.
+/// Changing a shared `Dictionary` copies every entry. This type copies only a table of at most 256
+/// shards, and the one shard that changes. Its order differs between processes.
 package struct ShardedDictionary<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private var shards: [UInt8: [Key: Value]] = [:]
     package private(set) var count: Int = 0

@@ -6,10 +6,8 @@ internal import MeshCrypto
 /// A range of the slots to which site names hash. The centre can be sharded into partitions, each
 /// of which serves one range. See the article `TrustDocuments`.
 package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
-    /// Every site.
     package static let all = SiteRange(0 ... .max)
 
-    /// Never empty.
     package let slots: ClosedRange<UInt16>
 
     package init(_ slots: ClosedRange<UInt16>) { self.slots = slots }
@@ -28,13 +26,12 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
         return UInt16(hash[0]) << 8 | UInt16(hash[1])
     }
 
-    /// Whether a site's slot is in the range.
     package func contains(site: String) -> Bool {
         self == .all || slots.contains(Self.slot(of: site))
     }
 
-    /// Whether this range supplies a scope to a feed of all partitions. Every partition holds the
-    /// scopes that belong to no site, so only the first range supplies them.
+    /// Whether this range's partition supplies a scope to a change feed that spans all partitions.
+    /// They all store the scopes that belong to no site, so only the first range supplies those.
     package func feeds(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { contains(site: site) } else { slots.contains(0) }
     }
@@ -80,12 +77,11 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What the ticket of a partition's server has besides its range grants.
+/// The additional fields in the enrolment ticket of a server that belongs to a partition.
 package struct PartitionRole: Hashable, Sendable {
-    /// The most addresses of one server.
     package static let addressesMax = 4
 
-    /// The central site that was split first. All partitions share its records and tokens.
+    /// The centre's site name before it was sharded. All partitions share its records and tokens.
     package let centre: String
     /// Where sites and other partitions reach the server.
     package let addresses: [Address]
@@ -129,8 +125,8 @@ extension Ticket {
         site == other.site || serves(site: other.site) || (isCentral && other.isCentral)
     }
 
-    /// Whether a client may retry a request of one server at the other. They are then of one site,
-    /// or central servers of one centre, before or after any split.
+    /// Whether a client may fail over between the two servers. That requires them to be in one
+    /// site, or to be central servers of the same centre, whether or not it is sharded.
     package func sharesClients(with other: Ticket) -> Bool {
         site == other.site || (isCentral && other.isCentral && appSite == other.appSite)
     }

@@ -97,6 +97,7 @@ package struct Ticket: Hashable, Sendable {
 
     /// Whether a certificate with this ticket and an approval stays within the size limit.
     package var fits: Bool {
+        // Each length prefix takes 2 bytes, and each key or hash 32. `Certificate` has the layout.
         let keysAndSignatures = 2 + 2 * 32 + 2 + 32 + 3 * Signature.byteCount
         let approval = 2 + 2 * 32 + Signature.byteCount
         return body.count + keysAndSignatures + approval <= Certificate.byteCountMax

@@ -6,11 +6,9 @@ package import MeshCore
 package enum TrustError: Error, Hashable {
     /// The named document cannot be decoded.
     case malformed(String, WireError)
-    /// A version of the root document that this program does not know.
     case unsupportedVersion(UInt32)
     /// The threshold is impossible, or not reached.
     case badThreshold
-    /// A signature does not verify.
     case badSignature(String)
     /// No version of the root document lists the enrol key, which may belong to another mesh.
     case unknownEnrolKey

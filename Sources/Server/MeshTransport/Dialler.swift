@@ -115,9 +115,8 @@ final class Dialler: Sendable {
     }
 }
 
-/// Hands resolved addresses to NIO, which tries them in parallel (RFC 8305).
-///
-/// NIO starts with the AAAA result, so that gets the family of the first address.
+/// Hands resolved addresses to NIO, which tries them in parallel (RFC 8305). NIO starts with the
+/// AAAA result, so that query returns the family of the preferred (first) address, even IPv4.
 private struct ResolvedName: Resolver, Sendable {
     let addresses: [SocketAddress]
     let loop: any EventLoop

@@ -12,7 +12,6 @@ package enum HostPort {
         host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 
-    /// `host:port`, with an IPv6 address in brackets.
     package static func text(_ address: SocketAddress) -> String {
         text(host(address) ?? address.ipAddress ?? "?", port: address.port ?? 0)
     }
@@ -22,8 +21,7 @@ package enum HostPort {
         host(source).flatMap { Address(host: $0, port: port) }
     }
 
-    /// Parses an IP literal. A link-local IPv6 address may name its interface, as in
-    /// `fe80::1%eth0`.
+    /// Parses an IP literal. A link-local IPv6 address may name its interface: `fe80::1%eth0`.
     package static func address(_ host: String, port: Int) -> SocketAddress? {
         guard let percent = host.firstIndex(of: "%") else {
             return try? SocketAddress(ipAddress: host, port: port)

@@ -54,7 +54,6 @@ package struct InterfaceAddress: Sendable {
         try request(type: 20, flags: 0x400 | 0x100, seconds: Self.lifetimeSeconds)
     }
 
-    /// Removes the address immediately.
     package func remove() throws(Refused) { try request(type: 21, flags: 0, seconds: nil) }
 
     /// Sends an rtnetlink request of type RTM_NEWADDR (20) or RTM_DELADDR (21).
@@ -98,6 +97,7 @@ package struct InterfaceAddress: Sendable {
         }
         var response = [UInt8](repeating: 0, count: 1024)
         let count = recv(descriptor, &response, response.count, 0)
+        // The negated error code follows the 16-byte netlink header.
         guard count >= 20 else { return count < 0 ? errno : EIO }
         var reader = WireReader(Array(response[16..<20]))
         return (try? reader.u32()).map { -CInt(bitPattern: $0) } ?? EIO
@@ -112,6 +112,7 @@ package struct InterfaceAddress: Sendable {
         let broadcast = [UInt8](repeating: 0xff, count: 6)
         // Some hosts learn only from ARP requests (1), and others from replies (2).
         for operation: UInt8 in [1, 2] {
+            // EtherType ARP, then Ethernet (1), IPv4 (0x0800) and their address lengths.
             let frame: [UInt8] =
                 broadcast + mac + [8, 6] + [0, 1, 8, 0, 6, 4, 0, operation] + mac + bytes
                 + (operation == 1 ? [UInt8](repeating: 0, count: 6) : mac) + bytes

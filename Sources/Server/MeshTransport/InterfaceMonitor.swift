@@ -16,9 +16,7 @@ package enum InterfaceMonitor {
     /// Links, IPv4 addresses, IPv6 addresses (RTMGRP_LINK, …_IPV4_IFADDR, …_IPV6_IFADDR).
     private static let groups: UInt32 = 0x1 | 0x10 | 0x100
 
-    /// Starts monitoring.
-    ///
-    /// - Returns: the channel, to be closed when done; nil if netlink is unavailable.
+    /// Returns a channel to close when done; nil if netlink is unavailable.
     package static func watch(
         group: any EventLoopGroup, changed: @escaping @Sendable () -> Void
     ) async -> (any Channel)? {

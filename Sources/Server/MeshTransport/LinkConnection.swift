@@ -16,7 +16,7 @@ package struct LinkCallbacks: Sendable {
     package var newRoot: @Sendable (RootDocument) -> Void
     /// A transfer advanced, whether or not a message was completed. At most twice a second.
     package var progress: @Sendable (LinkConnection) -> Void = { _ in }
-    /// Whether an outgoing message has a file chunk, which yields on a multiplexed link.
+    /// Whether an outgoing message carries a file chunk, and so has a lower priority between sites.
     package var hasFileChunk: @Sendable ([UInt8]) -> Bool = { _ in false }
 
     package init(

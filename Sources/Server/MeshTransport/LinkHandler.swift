@@ -39,8 +39,8 @@ final class LinkHandler: ChannelDuplexHandler {
     }
 
     var isProxied = false
-    /// Called with the connection's age and bulk bytes if it times out or is reset. Not called for
-    /// a link that is established without a multiplexer.
+    /// Called with the connection's age and the bulk bytes delivered if it times out or is reset.
+    /// It is not called for a link that is established without a multiplexer.
     var onStall: ((Duration, Int) -> Void)?
     /// Called once with the result of a dial's handshake; nil for success. It replaces the callback
     /// `closed` for a connection that was never established.
@@ -126,7 +126,7 @@ final class LinkHandler: ChannelDuplexHandler {
         do throws(LinkError) {
             let events = try machine.receive(Array(buffer.readableBytesView))
             for event in events { try handle(event, context) }
-            // The peer's previous link may end only after this one has been established.
+            // Check for retained blocks on every read, since the peer's old link may close late.
             if let peer, multiplexer != nil {
                 multiplexer?.resume(from: shared.retained.withLock { $0.take(of: peer) })
             }

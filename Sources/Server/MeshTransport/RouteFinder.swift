@@ -23,7 +23,7 @@ package struct AddressStorage: Sendable {
 /// IP addresses that one connection attempt tries in parallel.
 struct Route: Sendable {
     let addresses: [Address]
-    /// What is learnt about the path is stored under this address.
+    /// The address under which `DialHistory` records this route's timeouts and segment size.
     let key: Address
 }
 

@@ -74,7 +74,6 @@ package final class ReleaseFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// Whether the file still has this stamp.
     package func has(_ stamp: FileStamp?) -> Bool { stamp != nil && stamp == currentStamp }
 
     private var currentStamp: FileStamp? {
@@ -84,7 +83,7 @@ package final class ReleaseFile: Sendable {
 
     /// Checks the whole file against its hashes.
     ///
-    /// - Returns: a stamp under which the file is intact; nil if it changed too recently for one.
+    /// - Returns: a stamp with which `read` can skip hashing; nil if the file changed too recently.
     package func verify() throws(Failure) -> FileStamp? {
         let stamp = currentStamp.flatMap { $0.isRecent ? nil : $0 }
         var cursor = Cursor(0..<Int(clamping: entry.byteCount))

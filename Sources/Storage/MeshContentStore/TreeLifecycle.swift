@@ -215,7 +215,6 @@ extension DiskContentStore {
         return target.split(separator: "/").last.flatMap { ReleaseNumber($0) }
     }
 
-    /// The tree that a channel serves.
     package func activeTree(_ channel: String) -> Digest? {
         active(channel).flatMap { tree(of: $0, in: channel) }
     }

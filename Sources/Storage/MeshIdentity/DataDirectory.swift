@@ -30,7 +30,6 @@ package struct DataDirectory: Sendable {
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
     var lockFile: String { file("lock") }
 
-    /// A node's keys and trust documents.
     package struct Identity: Sendable {
         package let root: RootDocument
         package let certificate: Certificate
@@ -53,7 +52,6 @@ package struct DataDirectory: Sendable {
         }
     }
 
-    /// Whether a node has joined here.
     package var isJoined: Bool { FileManager.default.fileExists(atPath: file("certificate")) }
 
     /// Whether the node has permanently left its mesh.
@@ -330,9 +328,7 @@ package struct DataDirectory: Sendable {
     }
 
     /// Throws if other users can read or write the directory, and removes their access to its
-    /// files.
-    ///
-    /// They may still traverse it, which a web server needs to reach published content.
+    /// files. They may still traverse it, which a web server needs to reach published content.
     package func restrictToOwner() throws {
         var status = stat()
         guard stat(path, &status) == 0 else {

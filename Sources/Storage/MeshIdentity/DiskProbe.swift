@@ -8,7 +8,6 @@ internal import Glibc
 /// flags are no substitute: an aborted ext4 refuses every write and still reports itself writable.
 /// Use it only while holding the directory's lock.
 package final class DiskProbe: Sendable {
-    /// What the file system answered.
     package enum Result: Equatable, Sendable {
         /// The write succeeded, or lacked only space.
         case accepted

@@ -7,7 +7,6 @@ package import MeshCore
 /// Whether a directory's records are encrypted at rest, and which servers hold the key in escrow.
 extension DataDirectory {
     package enum Encryption: Hashable, Sendable {
-        /// The records are not encrypted.
         case none
         /// Encryption was requested, but no key or records exist yet.
         case pending

@@ -10,7 +10,7 @@ extension DataDirectory {
         )
     }
 
-    /// Runs `read`, and names the file and the next step if it is missing or corrupt.
+    /// Runs `read`. If the file is missing or corrupt, the error names it and suggests a remedy.
     func decoding<T>(_ name: String, _ read: () throws -> T) throws -> T {
         let file = "\(path)/\(name)"
         do { return try read() } catch let error as DirectoryError {

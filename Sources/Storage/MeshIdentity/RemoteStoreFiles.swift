@@ -7,7 +7,6 @@ extension DataDirectory {
     /// The database of the query indexes.
     package var queryIndex: String { path + "/index.sqlite" }
 
-    /// What the directory knows about its store in a database server.
     package var remoteStore: RemoteStoreFiles { RemoteStoreFiles(directory: self) }
 }
 
@@ -36,7 +35,7 @@ package struct RemoteStoreFiles: Sendable {
 
     package func removeRestoredTables() throws { try removeIfPresent(restoredTables) }
 
-    /// The number of the node's store there; nil if the node has never used one.
+    /// The number that identifies the node's store in the database; nil if it has never had one.
     package func number() throws -> Int? { try read(numberIn: numberFile) }
 
     /// Whether a database without the node's store may be given a new one.
@@ -61,7 +60,6 @@ package struct RemoteStoreFiles: Sendable {
         FileManager.default.fileExists(atPath: file(of: signal))
     }
 
-    /// Creates or removes a signal's file.
     package func set(_ signal: Signal, to isSet: Bool) throws {
         guard isSet else { return try removeIfPresent(file(of: signal)) }
         try DataDirectory.write([], to: file(of: signal), mode: 0o600)

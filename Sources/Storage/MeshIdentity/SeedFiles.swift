@@ -14,7 +14,7 @@ package struct SeedFiles {
         candidatesPath = directory.path + "/seeds.next"
     }
 
-    /// The fleet's latest seeds, if none of them has worked yet.
+    /// Newly announced seeds. They replace the proven ones once one of them has reached the centre.
     package var candidates: [Address] { read(candidatesPath) }
 
     /// Replaces the files that differ. A crash between the two loses no address.

@@ -2,18 +2,14 @@
 
 internal import FoundationEssentials
 
-/// The layout of a development mesh.
-///
-/// The directory is the data directory of node 1. It also holds the keys and the other nodes.
+/// The layout of a development mesh: node 1's data directory, with the keys and other nodes inside.
 package struct DevDirectory: Hashable, Sendable {
-    /// The largest development mesh.
     package static let nodesMax: Int = 9
 
     package let path: String
 
     package init(_ path: String) { self.path = path }
 
-    /// The key directory.
     package var keys: String { path + "/keys" }
 
     /// The file that distinguishes this from the data directory of a real server.

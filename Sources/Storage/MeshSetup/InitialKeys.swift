@@ -40,7 +40,6 @@ package struct InitialKeys {
         ]
     }
 
-    /// Random bytes for a key or a secret.
     package static func randomSeed() throws -> Bytes32 {
         guard let seed = Bytes32(Sodium.random(32)) else {
             throw SetupError("the random number generator failed")

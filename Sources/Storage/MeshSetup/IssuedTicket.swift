@@ -11,8 +11,7 @@ package struct IssuedTicket {
     package let site: String
     package let node: String
 
-    /// The hash of the signed ticket. A thief of the enrol key could reuse the serial, but not
-    /// this.
+    /// The hash of the signed ticket. Unlike the serial, a thief of the enrol key cannot reuse it.
     package let document: Digest?
 
     /// A short name for display, taken from the random end of the serial.

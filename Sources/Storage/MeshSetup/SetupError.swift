@@ -9,7 +9,6 @@ package struct SetupError: Error, CustomStringConvertible {
 
     package init(_ description: String) { self.description = description }
 
-    /// Creates an error for a failed system call.
     package init(_ subject: String, errno code: CInt) {
         description = "\(subject): \(String(cString: strerror(code)))"
     }

@@ -9,8 +9,7 @@ struct ChunkSet: Sendable {
         return word < words.count && words[word] >> UInt64(index & 63) & 1 == 1
     }
 
-    /// The caller must check `range` against the limits of a manifest, because the set grows to
-    /// fit.
+    /// The set grows to fit, so the caller must check `range` against a manifest's limits.
     mutating func insert(_ range: Range<Int>) {
         let wordCount = (range.upperBound + 63) >> 6
         if words.count < wordCount {

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Offers and serves this server's complete and partial releases to the peers that may read them.
+/// Offers and serves releases (published sets of files) to the peers that may read them. A release
+/// is identified by the hash of its manifest, and is served even while it is still downloading.
 struct ContentSeeder {
     private var releases: [Digest: (audience: Audience, isComplete: Bool)] = [:]
 
@@ -49,6 +50,7 @@ struct ContentSeeder {
                 let old = store.concatenate(base.chunks.joined(), of: base.manifest)
             else { return .bytes(bytes) }
             let patch = Patch(from: old, to: bytes)
+            // Allow 16 bytes for the encoding of each step.
             let isSmaller: Bool = patch.newByteCount + 16 * patch.steps.count < bytes.count
             return isSmaller ? .patch(patch) : .bytes(bytes)
         }

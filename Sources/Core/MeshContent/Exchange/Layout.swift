@@ -61,8 +61,7 @@ package final class Layout: Sendable {
     /// Finds the chunks of an older release against which the changed chunks can be patched.
     ///
     /// The result maps the index of each new chunk to its `run` of consecutive new chunks and to
-    /// their `base`: the chunks between the same unchanged neighbours in the old version of the
-    /// file.
+    /// their `base`: the chunks between the same unchanged neighbours in the old file.
     package func bases(in old: Layout) -> [Int: (run: [Int], base: [Int])] {
         let oldFiles = Dictionary(
             old.manifest.files.enumerated().map { ($0.element.path, $0.offset) },

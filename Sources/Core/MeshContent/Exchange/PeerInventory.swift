@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// What a peer has offered of each release, and what it has failed to deliver.
+/// Tracks which chunks of each content release a peer has offered, and has failed to deliver.
 struct PeerInventory {
     enum Offer {
         case complete
@@ -18,7 +18,8 @@ struct PeerInventory {
     /// Represents the manifest among the chunk indices in `unavailable`.
     static let manifestIndex: Int = -1
     private static let offersMax: Int = 1024
-    /// A few partial offers of unwanted releases are kept, because their records may still arrive.
+    /// The limit on partial offers of releases that are not being downloaded. A few are kept,
+    /// because an offer can arrive before the record that announces its release.
     private static let unwantedPartsMax: Int = 16
 
     private(set) var offers: [Digest: Offer] = [:]
@@ -27,7 +28,7 @@ struct PeerInventory {
     private var retryAt: Instant?
     private var corruptResponses: [Digest: Int] = [:]
 
-    /// Returns nil also if the peer has sent too much corrupt data of the release.
+    /// Returns the peer's offer, unless it has sent too many corrupt responses for the release.
     func trustedOffer(of manifest: Digest, _ tuning: ContentTuning) -> Offer? {
         corruptResponses[manifest, default: 0] < tuning.corruptResponsesMax ? offers[manifest] : nil
     }

@@ -2,12 +2,12 @@
 
 internal import MeshCore
 
-/// Chooses what to request from a peer: first the manifest, then the rarest chunks. Another site is
-/// asked only for chunks that no responsive neighbour offers, and within the rate limit.
+/// Chooses what to request from a peer in a content download: the manifest, then the rarest chunks.
+/// WAN peers are asked only for chunks that no responsive LAN peer offers, within the rate limit.
 struct RequestScheduler {
     private let tuning: ContentTuning
     private var lastID: UInt32 = 0
-    /// A token bucket for other sites, which holds the bytes of one second.
+    /// The bytes that may be requested over the WAN now: a token bucket with a one-second burst.
     private var budget: Int = 0
     private var refilledAt: Instant
 
@@ -34,7 +34,7 @@ struct RequestScheduler {
         return [.get(lastID, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
     }
 
-    /// Fills the peer's window.
+    /// Requests chunks until the peer's window is full or the budget is spent.
     mutating func requestChunks(
         for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
         others: [ContentExchange.Peer], isRateLimited: Bool, now: Instant

@@ -20,6 +20,7 @@ package enum Fingerprint {
             word.count >= 6 && word.allSatisfy(\.isHexDigit) && word.contains(where: \.isNumber)
                 && (isCode || word.contains(where: \.isLetter))
         }
+        // Also accept a name that ends in a separator and eight base64url characters.
         if ending == "map", parts.count >= 2 { parts.removeLast() }
         let tail = parts.joined(separator: ".").suffix(9)
         guard !hasHex, tail.count == 9, tail.first == "-" || tail.first == "." else {

@@ -104,6 +104,7 @@ package struct Manifest: Hashable, Sendable {
             throw .tooLong("chunks", chunks, limit: ContentSpecification.chunksMax)
         }
         var list: [Chunk] = []
+        // An encoded chunk has at least 33 bytes, so a false count cannot exhaust memory.
         list.reserveCapacity(min(count, reader.left / 33))
         for _ in 0..<count {
             let id: Digest = try reader.bytes32()

@@ -146,8 +146,7 @@ package struct IndexedSignature: Hashable, Sendable {
         }
     }
 
-    /// One invalid signature fails the check even if the rest suffice, because it indicates
-    /// forgery.
+    /// One invalid signature indicates forgery, and fails the check even if the rest suffice.
     static func verify(
         _ list: [IndexedSignature], _ body: [UInt8], context: SigningContext, mesh: MeshID,
         keys: [Bytes32], threshold: Int

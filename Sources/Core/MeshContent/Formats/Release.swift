@@ -36,7 +36,6 @@ extension ReleaseNumber: CustomStringConvertible {
 /// The sites that receive a release in one step of a staged rollout.
 package enum Stage: Hashable, Sendable {
     case sites([String])
-    /// The sites of a group.
     case group(String)
     /// A percentage of all sites, chosen by a hash of the channel and the site's name.
     case percent(UInt8)
@@ -373,7 +372,6 @@ package struct SignedRelease: Hashable, Sendable {
         try RecordKey("\(channel)/\(number.epoch)/\(number.version)")
     }
 
-    /// The scope in which the releases for an audience are stored.
     package static func scope(for audience: Audience) -> Scope {
         Scope(namespace: ContentSpecification.namespace, audience: audience)
     }

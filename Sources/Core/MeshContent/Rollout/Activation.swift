@@ -2,8 +2,8 @@
 
 /// Decides when to activate a downloaded release, so that a site's servers switch together.
 package enum Activation {
-    /// A working neighbour reports a release as soon as it has the record. One that has not after
-    /// this long cannot store or send anything, and must not hold its site back.
+    /// How long to wait for a neighbour whose status does not mention the release. A working server
+    /// reports it at once, so a silent one is faulty and must not delay its site.
     private static let silenceMax: Duration = .seconds(10)
 
     /// Whether the activation time has come, and either every neighbour is ready or has failed, or

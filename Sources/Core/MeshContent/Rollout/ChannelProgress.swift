@@ -10,7 +10,7 @@ package struct ChannelProgress: Hashable, Sendable {
         case active = 0
         /// The target is being downloaded.
         case fetching = 1
-        /// The download is complete. The server awaits its peers, the activation time or the probe.
+        /// Downloaded. The server awaits its peers, the activation time or the health check.
         case ready = 2
         /// The download, the activation or the stored files have a problem, which `reason` gives.
         case failed = 3
@@ -99,7 +99,6 @@ package struct ChannelProgress: Hashable, Sendable {
         return statuses
     }
 
-    /// The key of a server's status record.
     package static func key(of node: NodeID) throws(KeyError) -> RecordKey {
         try RecordKey("content/\(node)")
     }

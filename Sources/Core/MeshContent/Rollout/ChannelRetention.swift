@@ -2,7 +2,10 @@
 
 internal import MeshCore
 
-/// Decides which stored releases of one channel must be kept, and in which order to evict the rest.
+/// Decides which releases (versions) of a content channel stay on disk, and which may be evicted.
+///
+/// A `Digest` is the manifest hash of a release's files. A release's rollback is the version that
+/// an operator can return to; the fallback is the one that is served if the health check fails.
 struct ChannelRetention {
     let catalog: ReleaseCatalog
     let server: RolloutMember
@@ -35,8 +38,8 @@ struct ChannelRetention {
         return manifests
     }
 
-    /// The files that are kept while disk space allows: `count` past releases, including the active
-    /// one and its rollback, and all later ones.
+    /// The files that are kept while disk space allows: every release after the active one, and
+    /// `count` others, starting with the active one and its rollback.
     func retained(count: Int) -> Set<Digest> {
         var past: Set<Digest> = []
         let preferred: [Digest] = [serving.manifest, rollback(of: active), fallback].compactMap {
@@ -69,6 +72,7 @@ struct ChannelRetention {
     /// The releases that no later one has replaced for their whole audience.
     private var currentNumbers: Set<ReleaseNumber> {
         var numbers: Set<ReleaseNumber> = []
+        // For each audience, the local time from which a later release takes over.
         var replacedFrom: [Audience: String] = [:]
         for release in catalog.releases.reversed() where !server.isExcluded(from: release) {
             let start = max(release.activateAt, localTime)

@@ -2,7 +2,8 @@
 
 package import MeshCore
 
-/// Decides for one content channel which release to download, when to activate it and what to keep.
+/// Decides which release (version) of one content channel to download, activate and keep. A release
+/// that fails its probe, the health check after activation, is refused and replaced by a fallback.
 ///
 /// Events only update state. `advance` then derives the next action from that state, so the same
 /// code handles a new release, a retry and a restart.
@@ -58,7 +59,6 @@ package struct ChannelRollout: Sendable {
 
     /// The release that is served.
     package var active: ReleaseNumber? { serving.active }
-    /// The manifest of the files that are served.
     package var activeManifest: Digest? { serving.manifest }
     /// The manifest that is being downloaded.
     package var downloading: Digest? { download?.manifest }
@@ -153,8 +153,7 @@ package struct ChannelRollout: Sendable {
             && !server.isExcluded(from: release)
     }
 
-    /// A server never goes back below this number, except to its fallback or from an early
-    /// activation.
+    /// The lowest release to serve, except as a fallback or to undo an early activation.
     private var floor: ReleaseNumber {
         let numbers: [ReleaseNumber] = [serving.active, serving.refused].compactMap { $0 }
         return numbers.filter {

@@ -13,7 +13,6 @@ package struct ContentRollout: Sendable {
     package private(set) var server: RolloutMember
     private let settings: RolloutSettings
     package private(set) var channels: [String: ChannelRollout]
-    /// The latest status of each server.
     package private(set) var statuses: [NodeID: [ChannelProgress]] = [:]
     /// When the oldest and the newest known release were signed, in seconds since 1970.
     package private(set) var signingTimes: ClosedRange<Int64>?

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// The releases of one channel that a server knows, and the decisions on their stages.
+/// The known releases (versions) of one content channel, and the state of their rollouts. A rollout
+/// reaches sites in stages, which a central server opens one by one or halts.
 package struct ReleaseCatalog: Sendable {
     /// Ordered from oldest to newest.
     package private(set) var releases: [Release] = []
@@ -11,10 +12,8 @@ package struct ReleaseCatalog: Sendable {
     private var retired: Set<ReleaseNumber> = []
     var decisions: Set<StageDecision> = []
 
-    /// A release with its signatures.
     package subscript(number: ReleaseNumber) -> SignedRelease? { signed[number] }
 
-    /// The release with the highest number.
     package var latest: SignedRelease? { releases.last.flatMap { signed[$0.number] } }
 
     /// Adds a release. Of two with the same number, every server keeps the one with the lower hash.
@@ -73,6 +72,7 @@ package struct ReleaseCatalog: Sendable {
         }
     }
 
+    /// Whether a decision has opened the stage or, for nil, halted the rollout.
     private func isDecided(_ stage: Int?, of release: Release) -> Bool {
         decisions.contains(
             StageDecision(channel: release.channel, release: release.number, stage: stage))

@@ -43,7 +43,6 @@ package enum RolloutRecord: Sendable {
     case retired(channel: String, ReleaseNumber)
     /// A central server opened a stage or halted a rollout.
     case decision(StageDecision)
-    /// A server's latest status.
     case status(NodeID, [ChannelProgress])
     /// A revocation removed records. All decisions and statuses that remain follow in this batch.
     case reset
@@ -77,7 +76,7 @@ package struct RolloutTime: Sendable {
     package let local: String
     /// Whether `local` is reliable enough to activate a scheduled release.
     let mayActivate: Bool
-    /// A local time that has certainly not passed. An active release with a later time is undone.
+    /// An upper bound on the true local time. An active release scheduled after it is reverted.
     let latest: String?
 
     package init(monotonic: Instant, local: String, mayActivate: Bool = true, latest: String? = nil)
@@ -127,7 +126,6 @@ package struct RolloutMember: Sendable {
     }
 }
 
-/// A server's rollout settings.
 package struct RolloutSettings: Sendable {
     /// How many past releases of a channel stay on disk, including the active one.
     package let keep: Int

@@ -34,6 +34,8 @@ package struct ScheduleClock: Equatable, Sendable {
     package init(own: Int64, _ evidence: Evidence, signed: ClosedRange<Int64>?) {
         let oldest = (signed?.lowerBound ?? 0) - Self.signingSkew
         let newest = (signed?.upperBound ?? 0) - Self.signingSkew
+        // Follow peers that are ahead, unless they lead a plausible clock by more than `leapMax`.
+        // Follow peers that are behind, unless their time precedes every release.
         func choice(offset: Int64, leapMax: Int64) -> Int64 {
             let peers = own + offset
             let keepsOwn = offset > 0 ? offset > leapMax && own >= newest : peers < oldest

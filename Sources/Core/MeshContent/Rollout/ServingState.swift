@@ -2,11 +2,11 @@
 
 internal import MeshCore
 
-/// Tracks which release of a channel is served, whether it has passed its probe (the health check
-/// after activation), and what replaces it if the probe fails.
+/// Tracks which release of a content channel is served, whether it has passed its probe (the health
+/// check after activation), and the fallback that replaces it if the probe fails.
 ///
-/// Markers are written before the change that they describe, so a crash between any two effects
-/// neither skips a probe nor loses the fallback.
+/// This state is persisted in marker files. Each is written before the change that it describes, so
+/// a crash between any two effects neither skips a probe nor loses the fallback.
 struct ServingState: Sendable {
     private let channel: String
     private let hasProbe: Bool
@@ -41,8 +41,7 @@ struct ServingState: Sendable {
     /// Whether the release that is served has failed its probe.
     var servesRefused: Bool { active != nil && active == refused }
 
-    /// Whether the pending probe was begun by an older server version that wrote no fallback
-    /// marker.
+    /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
     /// Supplies the fallback that such a version would have chosen.

@@ -70,8 +70,8 @@ struct StageCoordinator: Sendable {
         return votes.contains { !$0.isEmpty } && SiteRange.all.isCovered(by: votes.map(\.range))
     }
 
-    /// Whether a server serves a release and its probe has passed. A server reports a later target
-    /// only after the probe, so one that is preparing a scheduled release counts.
+    /// Whether a server serves the release and has passed its health check. A later `target` also
+    /// proves that, because a server reports one only after the check.
     private static func hasVerified(_ release: ReleaseNumber, _ status: ChannelProgress?) -> Bool {
         guard let status, status.active == release, !status.phase.isFailure else { return false }
         return status.phase == .active || status.target > release

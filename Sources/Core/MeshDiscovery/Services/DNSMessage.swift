@@ -169,6 +169,7 @@ package enum DNSResponse {
         let counts = [questions.count, answers.count, 0, additional.count].map {
             UInt16(clamping: $0)
         }
+        // The flags 0x8400 mark an authoritative response, and `[0, 1]` below is the class IN.
         var bytes = id.bytes + UInt16(0x8400).bytes + counts.flatMap(\.bytes)
         bytes += questions.joined()
         for record in answers + additional {

@@ -22,8 +22,7 @@ package struct SharedAddressElection: Sendable {
         package let reachable: Set<NodeID>
         /// Whether this server is ready to serve clients.
         package let isReady: Bool
-        /// Whether this server cannot take the address now, or has just started and may have stale
-        /// information.
+        /// Whether this server cannot take the address now, or has just started and may be stale.
         package let isIneligible: Bool
 
         package init(
@@ -35,11 +34,9 @@ package struct SharedAddressElection: Sendable {
     }
 
     package enum Action: Sendable {
-        /// Keep the address.
         case hold
         /// Record this server as the holder, and take the address.
         case claim
-        /// Release the address if this server has it.
         case release
     }
 

@@ -26,7 +26,6 @@ package struct AddressCache: Equatable, Sendable {
 
     package init() {}
 
-    /// Parses the text form.
     package init(decoding bytes: [UInt8]) throws(FormatError) {
         let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
         guard bytes.count <= Self.byteCountMax, lines.count <= Self.namesMax else {
@@ -44,7 +43,6 @@ package struct AddressCache: Equatable, Sendable {
         }
     }
 
-    /// The text form.
     package var encoded: [UInt8] {
         entries.flatMap { entry -> [UInt8] in
             let fields = ([entry.name] + entry.addresses).map(\.description)

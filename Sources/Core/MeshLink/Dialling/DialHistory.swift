@@ -22,8 +22,8 @@ package struct DialHistory: Sendable {
 
     package init() {}
 
-    /// Cycles through longer timeouts. Staying at the longest would delay reconnection after an
-    /// outage, because TCP backs off between SYNs.
+    /// Returns the connect timeout, which cycles through multiples of `base` as dials time out.
+    /// Staying at the longest would delay reconnection, because TCP backs off between SYNs.
     package func timeout(for address: Address, base: Duration) -> Duration {
         let path = paths[address] ?? Path()
         return max(base * [1, 2, 2, 4][path.timeouts % 4], min(path.connectTime * 2, base * 4))
@@ -42,7 +42,6 @@ package struct DialHistory: Sendable {
         return targets.filter { !used.contains($0) } + used.filter(targets.contains)
     }
 
-    /// A connection attempt got no answer.
     package mutating func timedOut(_ address: Address) { update(address) { $0.timeouts += 1 } }
 
     /// A connection attempt succeeded.

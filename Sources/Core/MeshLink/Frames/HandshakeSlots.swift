@@ -5,7 +5,6 @@
 /// One address may use every free slot, because a whole fleet can be behind a load balancer. When
 /// none is free, the address with the most gives one up, so a flood cannot keep other hosts out.
 package struct HandshakeSlots: Sendable {
-    /// The decision about a new connection.
     package enum Admission: Equatable, Sendable {
         case accepted
         /// It takes the slot of this connection, which must be closed.
@@ -40,7 +39,8 @@ package struct HandshakeSlots: Sendable {
         return .replaces(newest)
     }
 
-    /// Frees the slot of a connection that is being sent a root document, within a separate limit.
+    /// Moves a connection that is being sent the root document (the mesh's trust anchor) to a
+    /// separate quota, because that transfer can be slow.
     package mutating func beganRootTransfer(on connection: UInt64) {
         guard rootTransfers.count < rootTransfersMax, hosts.removeValue(forKey: connection) != nil
         else { return }

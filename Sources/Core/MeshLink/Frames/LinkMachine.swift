@@ -33,6 +33,7 @@ package struct LinkMachine: ~Copyable {
     private enum Phase {
         case preamble
         case probing
+        /// The Noise handshake message that is awaited.
         case first
         case second
         case third
@@ -103,7 +104,8 @@ package struct LinkMachine: ~Copyable {
     /// What it means if the dialled end closes the connection at this point of the handshake.
     package var closeError: LinkError { phase == .second ? .turnedAway : .closedEarly }
 
-    /// What to send before closing, so that the dialler can tell a refusal from an outage.
+    /// Returns the bytes to send before closing, so that the dialler can tell a refusal from an
+    /// outage. `[0, 0]` is an empty handshake message, which means that authentication failed.
     package func refusal(for error: LinkError) -> [UInt8] {
         switch error {
         case .noCommonVersion: isInitiator ? [] : preamble()
@@ -135,7 +137,6 @@ package struct LinkMachine: ~Copyable {
         return writer.bytes
     }
 
-    /// Takes bytes from the socket.
     package mutating func receive(_ bytes: [UInt8]) throws(LinkError) -> [Event] {
         guard phase != .closed else { return [] }
         received += bytes
@@ -303,7 +304,6 @@ package struct LinkMachine: ~Copyable {
         }
     }
 
-    /// Whether `continueRoot` has more to send.
     package var isSendingRoot: Bool { rootSender != nil }
 
     /// Sends the next frame of the root document. Call it once the socket has taken the last one.

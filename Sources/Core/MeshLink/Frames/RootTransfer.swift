@@ -25,7 +25,7 @@ struct RootSender {
         {
             (allowlist, outcome) = (root.allowlist.encoded[...], .rootIsOlder(hello.rootVersion))
         } else {
-            // The length alone makes the peer report the cause, and saves a download at each dial.
+            // This peer would refuse the list. Sending only its length makes the peer report why.
             let certificate: Certificate? = try? Certificate(
                 decoding: hello.certificate, root: root)
             let ticket: Ticket? = certificate?.linkKey == provenKey ? certificate?.ticket : nil
@@ -46,7 +46,7 @@ struct RootSender {
 
 /// Collects and verifies the `root` message of a peer whose certificate is not verified yet.
 struct RootReceiver {
-    /// This many bytes contain the message type and the longest document without its allowlist.
+    /// The type byte, a 4-byte length and the longest document without its allowlist.
     private static let headByteCountMax: Int = 5 + RootDocument.chainBytesMax
     private static let notASuccessor: LinkError = .root(
         "it is not a successor of this server's version")
@@ -75,7 +75,7 @@ struct RootReceiver {
         return root
     }
 
-    /// Without this, anyone with the mesh secret could fill the memory with forged allowlists.
+    /// Verifies the document before its allowlist arrives, so a forgery cannot fill the memory.
     private func verifyHead() throws(LinkError) {
         var reader = WireReader(try payload())
         let root: RootDocument

@@ -85,15 +85,15 @@ package enum LinkMessage: Hashable, Sendable {
     case meteredReport(age: UInt32, [UInt8])
     /// The sequence numbers up to which the centre has these logs, as far as the sender knows.
     case delivered([LogName: UInt64])
-    /// The sender does not serve the receiver's site: the certificates of servers that do.
+    /// Redirects the receiver: the certificates of the central servers that serve its site.
     case referral([[UInt8]])
     /// Part of a call between central servers.
     case relay(RelayFrame)
     /// Requests part of the receiver's log again, with the superseded records that carry keys.
     case backfill(LogName, ClosedRange<UInt64>)
-    /// Asks the receiver to store a `RequestFence`, and to respond with the same number.
+    /// Asks the receiver to store a `RequestFence`, so that it never applies a refused request.
     case fence(UInt64, [UInt8])
-    /// Whether the fence is on the sender's disk.
+    /// The response to the `fence` with this number: whether the sender has stored it.
     case fenced(UInt64, Bool)
     /// Where a server listens in the networks of its site.
     case addresses(NodeID, [Address])
@@ -103,8 +103,7 @@ package enum LinkMessage: Hashable, Sendable {
     /// The number of a ping that does not overtake records, so its pong proves that they arrived.
     package static let orderedPing: UInt64 = 0
 
-    /// The maximum numbers of entries in `delivered`, `centreConfirmed`, `referral` and
-    /// `addresses`.
+    /// The entry limits of `delivered`, `centreConfirmed`, `referral` and `addresses`.
     package static let deliveredMax = 256
     package static let confirmedMax: Int = 1024
     package static let referralsMax = 8
@@ -167,7 +166,6 @@ package enum LinkMessage: Hashable, Sendable {
         case centreConfirmed = 108
     }
 
-    /// The type byte and the fields.
     package var encoded: [UInt8] {
         var writer = WireWriter()
         switch self {

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// One step of a call between two central servers. See `LinkProtocol`.
+/// One frame of a streaming remote call between two central servers. See `LinkProtocol`.
 package struct RelayFrame: Hashable, Sendable {
     package static let dataBytesMax = 32 << 10
     /// How many `data` frames may be sent before a `credit` frame returns.

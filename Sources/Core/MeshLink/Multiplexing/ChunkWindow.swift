@@ -2,12 +2,14 @@
 
 internal import MeshCore
 
-/// The part of the send window that file chunks may fill: what the path delivers in one base round
-/// trip, and a margin that lets their rate grow. Only the margin queues ahead of an urgent record.
+/// Limits the bytes in flight while a link sends file chunks, so they hardly delay urgent records.
+///
+/// The limit is what the path delivered in one unloaded round trip, plus an eighth so that the rate
+/// can grow. Only that margin queues in the network. It shrinks by at most a quarter per period.
 struct ChunkWindow {
     /// Twice what a receiver may leave unacknowledged, and half a second at 64 kbit/s.
     private static let sizeMin: Int = 2 * MultiplexMessage.acknowledgeAfter
-    /// Allows for the scheduling of both ends on a short path.
+    /// Lengthens each measuring period, because scheduling delays dominate on a short path.
     private static let slack: Duration = .milliseconds(5)
 
     private(set) var size: Int = Self.sizeMin

@@ -2,7 +2,9 @@
 
 internal import MeshCrypto
 
-/// Splits large messages into fragments, skipping the blocks that the peer has retained.
+/// Splits large messages into fragments, so that a link can interleave them. Each message in
+/// progress occupies a numbered slot. If the peer has retained blocks of a message from an
+/// interrupted connection, their numbers are sent instead of their bytes.
 struct Fragmenter {
     private struct Transfer {
         let slot: UInt8
@@ -18,7 +20,7 @@ struct Fragmenter {
     private var transfers: [TrafficClass: Transfer] = [:]
     private var peerBlocks: [UInt64: [Int]] = [:]
     private var announced = 0
-    /// Bytes that may still be searched, so that a stale block cannot cost CPU for ever.
+    /// How many more bytes may be searched for the peer's blocks, some of which may never match.
     private var searchBudget = 16 << 20
 
     init(codec: Zstd?, salt: Salt) {

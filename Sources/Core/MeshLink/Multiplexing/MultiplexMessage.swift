@@ -19,11 +19,11 @@ enum MultiplexMessage {
         case blocks([Int])
     }
 
-    /// Messages that may be incomplete at one time, per direction.
+    /// The maximum number of partly sent messages per direction. Each occupies one slot.
     static let slots: UInt8 = 8
-    /// Blocks that one end may announce on a link.
+    /// The maximum number of retained blocks that one end may announce on a link.
     static let blocksMax = 2048
-    /// Unacknowledged bytes at which the receiver must send `received`.
+    /// The receiver must send `received` once this many bytes are unacknowledged.
     static let acknowledgeAfter = 2048
 
     private enum Tag: UInt8 {

@@ -34,18 +34,16 @@ package struct Multiplexer {
     /// Whether the send window would admit more of what is queued.
     package var isReady: Bool { queue.byteCount > 0 && window.isOpen }
 
-    /// What to keep for the next link with this peer once this one has ended.
+    /// The received blocks of incomplete messages. Pass them to `resume` on the peer's next link.
     package var remainder: [RetainedBlock] { reassembler.remainder }
 
-    /// Announces the remainder of an earlier link with this peer.
+    /// Tells the peer which blocks arrived on an earlier link, so that it need not resend them.
     package mutating func resume(from blocks: [RetainedBlock]) {
         let hashes = reassembler.adopt(blocks).map { RetainedBlock.hash($0.bytes, salt) }
         if !hashes.isEmpty { queue.add(MultiplexMessage.retained(hashes).encoded) }
     }
 
-    /// Queues an application message.
-    ///
-    /// - Parameter isChunk: whether it has a file chunk, which yields to other records.
+    /// Queues an application message. One with a file chunk (`isChunk`) yields to other records.
     package mutating func send(_ message: [UInt8], isChunk: Bool = false) {
         queue.add(message, isChunk: isChunk)
     }
@@ -69,6 +67,7 @@ package struct Multiplexer {
 
     private mutating func nextBulk(isFull: Bool) -> [UInt8]? {
         var quantum: Int = window.quantum
+        // When the link is full, only a scope with a single small message may still send.
         let sparse = isFull ? queue.sparseScopes : []
         if isFull, sparse.isEmpty { return nil }
         let turn = queue.nextTurn(hasRoomForChunk: window.hasRoomForChunk) {

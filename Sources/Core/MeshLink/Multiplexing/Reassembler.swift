@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Joins fragments into messages.
+/// Joins a link's interleaved fragments into messages, with one buffer (slot) for each message.
+///
+/// It also resumes interrupted transfers. When a link closes, the partial messages are kept as
+/// blocks. The next link announces those, and the peer sends their numbers instead of their bytes.
 struct Reassembler {
-    /// Links after which an unused block is dropped.
+    /// A block is dropped once this many successive links have announced it without using it.
     private static let ageMax = 32
 
     private let codec: Zstd?
@@ -12,7 +15,7 @@ struct Reassembler {
 
     init(codec: Zstd?) { self.codec = codec }
 
-    /// Returns the blocks that fit within the link's limit, to be announced in this order.
+    /// Takes blocks from an earlier link, up to the limit. Announce the returned ones in order.
     mutating func adopt(_ retained: [RetainedBlock]) -> [RetainedBlock] {
         let accepted = Array(retained.prefix(MultiplexMessage.blocksMax - blocks.count))
         for block in accepted {
@@ -21,7 +24,7 @@ struct Reassembler {
         return accepted
     }
 
-    /// What is worth keeping for the next link.
+    /// The blocks for the next link: those of partial messages, and adopted ones not yet used.
     var remainder: [RetainedBlock] {
         let fresh = slots.flatMap { partial in
             RetainedBlock.ranges(in: partial).map { RetainedBlock(bytes: Array(partial[$0])) }

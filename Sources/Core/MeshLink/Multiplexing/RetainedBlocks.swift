@@ -9,7 +9,7 @@ internal import MeshCrypto
 /// request number, more commits or fewer live records.
 package struct RetainedBlock: Sendable {
     let bytes: [UInt8]
-    /// The links on which it was announced without being used.
+    /// The number of links that have announced it to the sender without it being used.
     var age = 0
 
     private static let gear: [UInt64] = (0...UInt8.max).map { number(Blake2b.hash([$0]).array) }
@@ -29,6 +29,7 @@ package struct RetainedBlock: Sendable {
         while end < bytes.count {
             state = state &* 2 &+ gear[Int(bytes[end])]
             end += 1
+            // A block ends where the top 11 bits of the rolling gear hash are zero (1 in 2,048).
             if end - start == 8192 || (end - start >= 1024 && state < 0x20_0000_0000_0000) {
                 ranges.append(start..<end)
                 start = end
@@ -48,7 +49,7 @@ package struct RetainedBlocks: Sendable {
     /// - Parameter limit: blocks for all peers together.
     package init(limit: Int = 16_384) { self.limit = limit }
 
-    /// Keeps what a link with the peer left incomplete.
+    /// Stores the blocks of the messages that were incomplete when the peer's link closed.
     package mutating func keep(_ blocks: [RetainedBlock], of peer: NodeID) {
         guard !blocks.isEmpty else { return }
         let kept = Array((blocks + take(of: peer)).prefix(MultiplexMessage.blocksMax))

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Orders outgoing messages: control first, then records round-robin by scope, then content. A
-/// scope whose next message has a file chunk takes turns with content.
+/// Orders a link's outgoing messages, with one queue for each `TrafficClass`.
+///
+/// Control messages go first. Bulk classes follow by rank, and round-robin within a rank: 0 is the
+/// records of built-in scopes, 1 other records, and 2 published content. A scope also has rank 2
+/// while its next message carries a chunk of a file.
 struct SendQueue {
     private struct Entry {
         let serial: Int
@@ -9,7 +12,7 @@ struct SendQueue {
         var rank: Int = 0
     }
 
-    /// A chunk yields this many turns in a row at most, because anti-entropy waits behind it.
+    /// A file chunk gives way at most this many times in a row, because anti-entropy waits for it.
     private static let yieldsMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
@@ -68,7 +71,7 @@ struct SendQueue {
         kind != .content && queues[kind]?.first?.rank == TrafficClass.content.rank
     }
 
-    /// The scopes that have exactly one message waiting, unless a system scope is waiting too.
+    /// Those of the last 16 scopes in line that have just one message; none while rank 0 waits.
     var sparseScopes: Set<TrafficClass> {
         turns[0].isEmpty ? Set(turns[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
     }
@@ -78,7 +81,7 @@ struct SendQueue {
         guard var queue = queues.removeValue(forKey: kind), let entry = queue.first else {
             return nil
         }
-        // A slice keeps removed elements alive.
+        // Free the message's bytes now, because a slice keeps removed elements alive.
         queue[queue.startIndex] = Entry(serial: 0, bytes: [])
         queue.removeFirst()
         byteCount -= entry.bytes.count

@@ -11,10 +11,11 @@ struct SendWindow {
     private static let sizeMin = 8 << 10
     private static let sizeMax = 8 << 20
 
+    /// A position in the sent bytes whose acknowledgement is timed, to measure the round trip.
     private struct Probe {
         let offset: Int
         let at: Instant
-        /// Nothing was queued ahead of it, so it may also raise the base round trip.
+        /// Whether nothing was queued ahead of it. Only such a sample may raise `baseRoundTrip`.
         let isUnloaded: Bool
     }
 
@@ -33,9 +34,9 @@ struct SendWindow {
     var hasRoomForChunk: Bool { inFlight < chunks.size }
     /// Whether a small record may still go out although the window is full.
     var hasReserve: Bool { inFlight < size + Self.sizeMin }
-    /// The bytes that one class may send in its turn.
+    /// The number of bytes that one traffic class may send in its round-robin turn.
     var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
-    /// A full quantum would overshoot the chunks' smaller window, and delay urgent records.
+    /// The quantum for file chunks. A full one would overshoot their window and delay records.
     var chunkQuantum: Int { min(max(chunks.size / 16, 2 << 10), quantum) }
 
     /// Forgets the measured rate after an idle period: the path may have changed.

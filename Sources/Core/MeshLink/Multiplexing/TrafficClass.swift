@@ -40,7 +40,8 @@ enum TrafficClass: Hashable {
     /// Whether the class is subject to the send window and to fragmentation.
     var isBulk: Bool { self != .control && self != .ordered }
 
-    /// Among bulk classes the lowest rank goes first. Policies precede the records that need them.
+    /// The priority of a bulk class, lowest first. Built-in scopes lead, because they carry the
+    /// policies that are needed to validate other records.
     var rank: Int {
         guard case .records(let scope) = self else { return 2 }
         return scope.isBuiltIn ? 0 : 1

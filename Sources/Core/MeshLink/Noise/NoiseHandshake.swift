@@ -115,7 +115,6 @@ package struct NoiseHandshake: Sendable {
         return message + (try encryptAndHash(payload))
     }
 
-    /// Reads the second message.
     package mutating func readSecond(_ message: [UInt8]) throws(NoiseError) -> [UInt8] {
         let rest = try receiveEphemeral(message)
         guard let peer = peerEphemeral else { throw .truncated }
@@ -133,7 +132,6 @@ package struct NoiseHandshake: Sendable {
         return message + (try encryptAndHash(payload))
     }
 
-    /// Reads the third message.
     package mutating func readThird(_ message: [UInt8]) throws(NoiseError) -> [UInt8] {
         let (key, payload) = try receiveStatic(message)
         try mix(ephemeral, key)

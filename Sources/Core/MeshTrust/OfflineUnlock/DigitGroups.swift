@@ -3,14 +3,12 @@
 /// Writes bytes as groups of six digits for reading aloud. Each group has its own check, so that an
 /// error names the group to repeat. See the article `OfflineUnlock`.
 package struct DigitGroups: Sendable {
-    /// Why a text cannot be read.
     package enum Typo: Error, Equatable, CustomStringConvertible {
         case character(Unicode.Scalar)
         case length(Int, expected: Int)
         /// The groups are numbered from 1.
         case groups([Int])
 
-        /// A phrase for the person who typed the text.
         package var description: String {
             switch self {
             case .character(let scalar): "'\(scalar.escaped(asASCII: true))' is not a digit"
@@ -28,7 +26,8 @@ package struct DigitGroups: Sendable {
     private static let width: Int = 6
     private static let modulus: Int = 13
 
-    /// The remainder of each group, which ties it to its position.
+    /// A group is its 16-bit value times `modulus`, plus a remainder that is unique to the group's
+    /// position. A wrong digit or a misplaced group therefore gives the wrong remainder.
     let remainders: ClosedRange<Int>
 
     /// - Parameter bytes: two for each group.
@@ -61,7 +60,8 @@ package struct DigitGroups: Sendable {
         return UInt16(exactly: number / Self.modulus)
     }
 
-    /// The typist's spacing matters only if it locates a missing or an extra digit.
+    /// Splits the digits into groups. If their total is wrong, it follows the typed spacing, so
+    /// that the error can name the group with the missing or extra digit.
     private func groups(in text: String) throws(Typo) -> [[Int]] {
         var typed: [[Int]] = []
         for word in text.unicodeScalars.split(whereSeparator: Self.isSeparator) {

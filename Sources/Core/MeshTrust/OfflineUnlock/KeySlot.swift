@@ -3,7 +3,8 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A storage key, encrypted under a one-time code. See the article `OfflineUnlock`.
+/// A server's storage key, encrypted under a one-time code. If the server cannot reach a peer that
+/// escrows the key, someone on site types the code instead. See the article `OfflineUnlock`.
 package struct KeySlot: Sendable {
     private static let version: UInt8 = 1
     private static let checksumByteCount: Int = 16
@@ -31,7 +32,6 @@ package struct KeySlot: Sendable {
         guard bytes == encoded else { throw .invalid("checksum") }
     }
 
-    /// The contents of the file.
     package var encoded: [UInt8] {
         let body: [UInt8] = [Self.version] + challenge.bytes + box
         return body + Blake2b.keyed(body, key: keyID.array, count: Self.checksumByteCount)

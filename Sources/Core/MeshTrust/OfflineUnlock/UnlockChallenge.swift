@@ -3,9 +3,9 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The public name of a key slot, from which a holder of the storage key derives the slot's code.
+/// The digits that a locked, offline server displays to identify its `KeySlot`. A server that
+/// escrows the storage key derives the unlock code from them, and someone on site types it in.
 package struct UnlockChallenge: Equatable, Sendable, CustomStringConvertible {
-    /// The length of the random part.
     package static let nonceByteCount: Int = 4
     static let byteCount: Int = 6
 
@@ -34,7 +34,6 @@ package struct UnlockChallenge: Equatable, Sendable, CustomStringConvertible {
         self == UnlockChallenge(nonce: nonce, key: key, node: node)
     }
 
-    /// The code that opens the slot.
     package func code(of node: NodeID, key: Bytes32) -> UnlockCode {
         UnlockCode(bytes: Self.derive("code", nonce: nonce, key: key, node: node))
     }
