@@ -3,6 +3,8 @@
 import MeshBackup
 import Testing
 
+/// A backup is a tar archive of a data directory. These tests cover the limits of the tar header,
+/// and entries that would escape the directory on extraction. Every archive begins with `start`.
 @Suite struct `A backup archive` {
     private static let start = [
         ArchiveEntry(BackupManifest.path, .file(size: 0)), ArchiveEntry("content", .directory),

@@ -7,6 +7,8 @@ import Testing
 
 @testable import MeshContent
 
+/// The servers of a site switch to a new release of content together. Here one server has version 4
+/// ready, and decides from its neighbours' statuses: their active version, target and phase.
 @Suite struct `A server that has downloaded a release` {
     private func status(
         _ active: UInt64, _ target: UInt64, _ phase: ChannelProgress.Phase

@@ -7,6 +7,9 @@ import Testing
 
 @testable import MeshContent
 
+/// A content release can be scheduled for a time, so a wrong clock could activate it early.
+/// `ScheduleClock` combines the host's clock with its peers' offset: `now` activates releases, and
+/// `latest` reverts those scheduled after it. The fixture's `now` is the true time.
 @Suite struct `The clock for scheduled releases` {
     private let now: Int64 = 1_800_000_000
     private let day: Int64 = 86_400
@@ -43,6 +46,8 @@ import Testing
     }
 }
 
+/// Tests which stored releases of a content channel are evicted or reverted, and which file names
+/// count as immutable. The clock shows 12:00, and the true time is at most 12:05.
 @Suite struct `Channel maintenance` {
     private let channel: Channel
     private let time = RolloutTime(
@@ -79,6 +84,7 @@ import Testing
     }
 
     @Test func `evicts past and replaced releases, but no rollback or scheduled one`() {
+        // Version 6 is active and 12 will follow it. Their rollbacks are 4 and 10.
         let past = [release(2), release(4), release(6)]
         let scheduled = [8, 10, 12].map { release($0, at: "2030-12-24T06:00") }
         let rollout = start(past + scheduled, active: past[2]).rollout
@@ -86,6 +92,7 @@ import Testing
     }
 
     @Test func `keeps at the centre what another site still needs`() {
+        // Site a needs version 6, site b needs 12 and its rollback 10, and all others need 4.
         let releases =
             [release(2), release(4), release(6, to: .site("a"))]
             + [8, 10, 12].map { release($0, to: .site("b")) }

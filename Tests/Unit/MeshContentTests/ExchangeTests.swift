@@ -186,6 +186,8 @@ final class ContentWorld {
     }
 }
 
+/// Servers download a release (a published set of files) from each other in verified chunks. These
+/// tests run the protocol in `ContentWorld`, and check what arrives and how much crosses the WAN.
 @Suite struct `Servers that exchange content` {
     /// Server 0 is the centre and has the release. Servers 1 to 3 form a site, and only server 1 is
     /// linked to the centre. Returns the network, the manifest's hash and that WAN link.
@@ -335,6 +337,7 @@ final class ContentWorld {
             world.servers[0].exchange.receive(bytes, from: link, &store, now: world.now)
             _ = world.servers[0].exchange.takeEffects()
         }
+        // This is a truncated offer (type 34).
         world.servers[0].exchange.receive([34, 1, 2], from: link, &store, now: world.now)
         world.perform(0)
         #expect(world.closedLinks == 1)

@@ -40,6 +40,8 @@ struct Channel {
     }
 }
 
+/// A release is one version of a channel's published files. The mesh's root keys delegate the
+/// channel to publish keys, which sign each release. Its manifest lists the files.
 @Suite struct `A signed release` {
     @Test func `round-trips through its encoding with its pre-signed rollback`() throws {
         let channel = Channel(try TestMesh())
@@ -170,6 +172,7 @@ struct Channel {
 
     @Test func `with a path that is not UTF-8 is rejected`() {
         #expect(throws: ReleaseError.malformed("manifest", .invalid("path"))) {
+            // Format 1, channel "d", and one empty file whose path is the byte 0xf5.
             try Manifest(decoding: [1, 1, 0x64, 1, 1, 0, 0xf5, 0, 0])
         }
     }

@@ -7,7 +7,9 @@ import Testing
 
 @testable import MeshContent
 
-/// Cases that the rollout simulation does not generate.
+/// `ContentRollout` decides which release (version) of published content a server downloads and
+/// serves. These tests step it directly, through cases that the rollout simulation does not
+/// generate. A probe is the health check after activation, and a stage is one wave of sites.
 @Suite struct `A rollout` {
     private let channel: Channel
     private let time = RolloutTime(monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00")
@@ -60,6 +62,7 @@ import Testing
     @Test func `finds a fallback for a probe that an older version left unfinished`() {
         var rollout = restarted(stored: [2, 4], markers: [.unproven: number(4)])
         var effects = rollout.step(.records([record(2), record(4)]), at: time)
+        // The probe of version 4 fails all five attempts, so the server returns to version 2.
         for run in UInt64(0)..<5 {
             #expect(effects.contains(.probe(channel: "menu", number(4), run: run)))
             let later = RolloutTime(
@@ -101,9 +104,11 @@ import Testing
             return rollout.step(.tick(sitePeers: [], fleet: [member("s1")]), at: time)
                 .compactMap { if case .decide(let decision) = $0 { decision } else { nil } }
         }
+        // This shard owns the lower range, and votes that the first stage has no server there.
         _ = rollout.step(.owns([lower]), at: time)
         #expect(decisions(after: .release(channel.sign(release))) == [decision(lower)])
         #expect(decisions(after: .decision(decision(lower))).isEmpty)
+        // Empty votes alone open nothing: some shard must have seen the release work.
         #expect(decisions(after: .decision(decision(upper))).isEmpty)
         #expect(decisions(after: .decision(decision(upper, isEmpty: false))) == [decision(nil)])
         #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/empty") == decision(lower))

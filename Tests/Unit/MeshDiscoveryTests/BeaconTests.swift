@@ -8,6 +8,7 @@ import Testing
 private let mesh: MeshID = TestMesh.bytes(1, 1)
 private let key: Bytes32 = TestMesh.bytes(2, 2)
 
+/// A beacon is the authenticated multicast datagram by which the nodes of a LAN find each other.
 @Suite struct `A beacon` {
     private let beacon = Beacon(
         epoch: 1, node: TestMesh.bytes(3, 3), incarnation: Incarnation(7), port: 7374, counter: 9)

@@ -5,6 +5,9 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
+/// `DialPlan` decides when to dial each address, here in virtual time. An address is a configured
+/// seed, comes from a LAN beacon, is remembered, or was advertised by a peer (`.told`). Backoff has
+/// 25 % jitter, so its usual limit of 30 s gives pauses of 22 to 38 s.
 @Suite struct `A dial plan` {
     private let peer: NodeID = TestMesh.bytes(3, 3)
     private let start = Instant(nanoseconds: 0)
@@ -150,6 +153,7 @@ import Testing
                 plan.failed(address, DialFailure(.unreachable, "refused"), now: now)
             }
         }
+        // The limit is four dials a second, plus an initial burst of 64.
         #expect((241...304).contains(peak))
         #expect(perMinute <= 180)
     }

@@ -5,6 +5,8 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
+/// Seeds are the addresses at which a server dials the centre. An operator can announce new ones,
+/// and a wrong address must not disconnect the server.
 @Suite struct `Seed selection` {
     private var seeds = SeedSelection(configured: ["local:1"], proven: ["old:1"])
 

@@ -5,6 +5,8 @@ import MeshDiscovery
 import MeshTesting
 import Testing
 
+/// One server of a site holds a virtual IP address. If it fails, the others claim the address in
+/// order of node ID, 300 ms apart. A server that is not ready waits 3 s longer.
 @Suite struct `The shared IP address of a site` {
     private let nodes: [NodeID] = [
         TestMesh.bytes(1, 0), TestMesh.bytes(2, 0), TestMesh.bytes(3, 0),

@@ -7,6 +7,9 @@ import MeshCrypto
 import MeshTesting
 import Testing
 
+/// Links between sites compress messages with zstd, using a 32 KiB window of earlier messages as a
+/// dictionary. A message's first byte is its type: 1 is a ping, 15 commits, 38 content and 57 a
+/// compressed message. After 57 comes the mode: 0 ignores the window, and 2 continues it.
 @Suite struct `Compressed messages` {
     private func commits(
         _ namespace: String, at site: String? = nil, _ body: some Sequence<UInt8>
@@ -98,6 +101,8 @@ import Testing
         let codec = try #require(Zstd())
         for (between, isInWindow) in [(20_000, true), (31_500, false), (40_000, false)] {
             var (sender, receiver) = (try compressor(), try compressor())
+            // The third message repeats the first. The filler between them decides whether the
+            // first is still in the receiver's window.
             let oldest = commits("menu", randomBytes(200, 1) + randomBytes(200, 1))
             let next = commits("menu", randomBytes(between, 2))
             let again = commits("menu", randomBytes(200, 1))

@@ -4,6 +4,7 @@ import MeshCore
 import MeshLink
 import Testing
 
+/// Tests how `DialHistory` adapts to earlier dials, and how an HTTP proxy's response is parsed.
 @Suite struct Dialling {
     private let address = Address(host: "centre.test", port: 7374)!
 
@@ -17,6 +18,8 @@ import Testing
         #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(6))
     }
 
+    /// A stall may mean that the path drops large packets. The TCP segment size then falls to 960
+    /// bytes (reduced), or to 536 (minimal) for one attempt.
     @Test func `uses minimal segments only when reduced ones carried nothing`() {
         var history = DialHistory()
         #expect(history.segmentSize(for: address, isOnLAN: true) == nil)

@@ -58,7 +58,8 @@ struct VectorFile {
     }
 }
 
-/// Both ends of a link, connected in memory.
+/// Both ends of a link, connected in memory. The options make the listener belong to an `other`
+/// mesh, use another `secret`, be the `same` node, or present a certificate without its key.
 struct LinkPair: ~Copyable {
     var dialler: LinkMachine
     var listener: LinkMachine
@@ -146,6 +147,8 @@ struct LinkPair: ~Copyable {
     }
 }
 
+/// A link is an authenticated, encrypted connection between two servers. Its preamble has the
+/// magic, the lowest and highest wire version, a 4-byte secret epoch and two bytes of flags.
 @Suite struct `A link` {
     @Test func `is established between two servers of one mesh`() throws {
         var pair = LinkPair(try TestMesh())
@@ -156,6 +159,7 @@ struct LinkPair: ~Copyable {
     @Test func `carries messages of any length up to the limit`() throws {
         var pair = LinkPair(try TestMesh())
         try pair.run()
+        // One frame carries at most 65,518 bytes.
         for count in [0, 1, 65_518, 65_519, 200_000, LinkSpecification.messageBytesMax] {
             let message = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
             for event in try pair.listener.receive(try pair.dialler.encrypt(message)) {
@@ -307,6 +311,7 @@ struct LinkPair: ~Copyable {
     }
 
     @Test func `has at most three valid addresses`() throws {
+        // The type of `addresses` (100) and a node ID precede a count and length-prefixed entries.
         let head: [UInt8] = [100] + Array(repeating: 0, count: 32)
         let entry: [UInt8] = [13] + Array("10.0.0.1:7374".utf8)
         let address = try #require(Address(host: "10.0.0.1", port: 7374))

@@ -56,6 +56,9 @@ private final class SimulatedPath {
     }
 }
 
+/// A multiplexer fragments and prioritises the messages of a WAN link, so that bulk data cannot
+/// delay urgent records. In raw messages, the first byte is the type: 38 is content, 69 a fragment,
+/// 71 an acknowledgement and 73 an announcement of blocks retained from an earlier link.
 @Suite struct `A multiplexer` {
     @Test func `sends control, policies, scopes in turn and then content`() throws {
         let messages: [[UInt8]] = [
@@ -76,10 +79,12 @@ private final class SimulatedPath {
     @Test(arguments: [4000, 8000, 32_000])
     func `saturates the link without letting its queue grow`(rate: Int) throws {
         let path = SimulatedPath(bytesPerSecond: rate)
+        // Each message takes 10 s to transmit, so a saturated link delivers nine within 100 s.
         let backlog = records("backlog", randomBytes(rate * 10))
         for _ in 0..<20 { path.sender.send(backlog) }
         try path.run(seconds: 100)
         #expect(path.delivered.count == 9)
+        // A new record overtakes the remaining 100 s of backlog.
         path.sender.send(records("orders", [1]))
         try path.run(seconds: 12)
         #expect(path.delivered.contains(records("orders", [1])))
@@ -99,6 +104,7 @@ private final class SimulatedPath {
         let body = randomBytes(300_000)
         var retained = RetainedBlocks()
         var hasArrived = false
+        // Each link lasts for about a quarter of the message, whose prefix differs every time.
         for attempt: UInt8 in 0..<8 where !hasArrived {
             let path = SimulatedPath(salt: attempt)
             if resumes { path.receiver.resume(from: retained.take(of: .zero)) }
@@ -126,6 +132,8 @@ private final class SimulatedPath {
     }
 
     @Test func `rejects invalid input`() {
+        // A fragment has its type, slot, last-fragment flag and encoding (0 plain, 1 compressed, 2
+        // block numbers), and then the payload.
         let large: [UInt8] = [69, 0, 0, 0] + [UInt8](repeating: 38, count: 600_000)
         let hashes: [UInt8] = [73, 100] + randomBytes(800)
         let cases: [([[UInt8]], LinkError)] = [

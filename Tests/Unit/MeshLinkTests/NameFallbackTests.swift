@@ -6,6 +6,8 @@ import Testing
 
 @testable import MeshLink
 
+/// A server caches the IP addresses at which a DNS name last worked. If dialling the name fails, it
+/// tries those addresses, and reports the more informative of the two failures.
 @Suite struct `The address cache` {
     private var cache = AddressCache()
 

@@ -127,6 +127,7 @@ import Testing
         let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
         var pair = LinkPair(mesh, roots: (mesh.root, new))
         #expect(throws: LinkError.badFrame) {
+            // Transmissions 0 to 4 are the preambles and the handshake; 5 is the document.
             try pair.run { number, bytes in if number == 5 { bytes[40] ^= 1 } }
         }
         #expect(pair.newRoots.dialler == nil)

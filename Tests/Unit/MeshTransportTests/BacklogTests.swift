@@ -4,6 +4,8 @@
 import MeshEngine
 import Testing
 
+/// `InboundBacklog` limits the memory of received messages that await processing, so that a fast
+/// peer cannot exhaust it.
 @Suite struct `The backlog of received messages` {
     private func accepts(_ backlog: inout InboundBacklog, _ byteCount: Int, _ link: UInt64) -> Bool
     {

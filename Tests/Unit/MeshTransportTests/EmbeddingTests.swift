@@ -11,6 +11,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Runs a real `MeshNode` in this process, on loopback, as an application would through the
+/// library.
 @Suite struct `A program that embeds a node` {
     private func makeNode(in mesh: TestMesh, port: Int = 0) throws -> MeshNode {
         let key = TestMesh.key(5, 5)
@@ -34,6 +36,7 @@ import Testing
     @Test func `is left with a closed node if the port is in use`() async throws {
         let (mesh, other) = (try TestMesh(), try TestMesh())
         defer { withExtendedLifetime((mesh, other)) {} }
+        // The first node takes a free port, and a second one then tries to listen on it.
         let holder = try makeNode(in: other)
         let (ports, opened) = AsyncStream.makeStream(of: Int.self)
         let running = Task {

@@ -9,6 +9,8 @@ import Testing
 @testable import Mesh
 
 /// An inquiry is a request from an operator that is delivered to a server through the store.
+/// `.rights` only queries the rights to decrement bounded counters, but `.releaseRights` changes
+/// them, so it must not take effect long after it was sent.
 @Suite struct InquiryTests {
     @Test(arguments: [Inquiry.Topic.releaseRights, .rights])
     func `only a release of rights expires, after five minutes`(topic: Inquiry.Topic) async throws {
@@ -18,6 +20,7 @@ import Testing
         defer { store.close() }
         let inquiries = Inquiries(writer: store.writer)
         try await inquiries.send(Inquiry(number: 1, topic, subject: "b"), to: centre.certificate)
+        // A negative correction moves the store's clock forward, here by 299 s and then 301 s.
         store.writer.correctClock(by: -299_000)
         #expect(try inquiries.pending().count == 1)
         store.writer.correctClock(by: -301_000)

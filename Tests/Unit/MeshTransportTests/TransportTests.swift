@@ -66,11 +66,15 @@ private final class StalledPeer: ChannelInboundHandler {
     }
 }
 
+/// Connects a `StalledPeer` to a real `LinkPort` on loopback, to check that it cannot tie up the
+/// server's handshake slots or memory.
 @Suite struct `A peer` {
     @Test(.timeLimit(.minutes(10)))
     func `that downloads the root document slowly does not block others`() async throws {
         let (mesh, group) = (try TestMesh(), MultiThreadedEventLoopGroup.singleton)
         let own = mesh.identity("a")
+        // The server has one handshake slot, and a large new root document (the mesh's trust
+        // anchor) that it must send to every peer.
         let root = try mesh.rotated(
             allowlist: (0..<40_000).map { Blake2b.hash(Array("\($0)".utf8)) })
         var limits = LinkPort.Limits()
@@ -84,6 +88,7 @@ private final class StalledPeer: ChannelInboundHandler {
         let listener = try await port.listen(host: "127.0.0.1", port: 0)[0]
         let target = try #require(listener.localAddress)
         let identity = mesh.identity("b", site: "s2").link
+        // The first peer stops reading as soon as the document starts to arrive.
         let slow = try await ClientBootstrap(group: group).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
                 try channel.pipeline.syncOperations.addHandler(StalledPeer(identity))
@@ -92,6 +97,7 @@ private final class StalledPeer: ChannelInboundHandler {
         while try await slow.getOption(.autoRead).get() {
             try await Task.sleep(for: .milliseconds(5))
         }
+        // A second peer must still receive the document, which has version 2.
         let other = LinkPort(
             group: group, identity: identity, callbacks: CallbackRecorder().callbacks)
         let address = try #require(Address(host: "127.0.0.1", port: UInt16(target.port ?? 0)))

@@ -7,6 +7,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Tests the chain of trust: the root document lists enrol keys, an enrol key signs a ticket, and a
+/// node redeems the ticket for its certificate. `TestMesh` derives all keys from a seed.
 @Suite struct `A certificate` {
     @Test func `can be verified with the root document alone`() throws {
         let mesh = try TestMesh()

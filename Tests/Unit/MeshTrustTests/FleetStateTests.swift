@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A fleet change is an operator's signed change to a site's groups or to the centre's addresses
+/// (seeds). Servers receive changes in any order, and must merge them into the same `FleetState`.
 @Suite struct `Fleet changes` {
     private let mesh: TestMesh
     private let offers = Scope(namespace: "offers", audience: .group("north"))
@@ -21,6 +23,7 @@ import Testing
         FleetChange(setting, created: time, key: key ?? mesh.enrol, mesh: mesh.root.meshID)
     }
 
+    /// A change that adds a site to the group "north", or removes it.
     private func north(_ isMember: Bool, site: String = "s1", at time: UInt64) -> FleetChange {
         sign(.membership(group: "north", site: site, isMember: isMember), at: time)
     }
@@ -67,10 +70,13 @@ import Testing
         let grants = Grant.edge(site: "s1", groups: ["north"])
         let member = mesh.identity("a", grants: grants).certificate
         let plain = mesh.identity("b").certificate
+        // `current` gives a server's present groups. `cumulative` gives all that it ever had, and
+        // decides whether its records are accepted.
         var state = FleetState([north(false, at: 2)])
         #expect(!state.current(member).allows(.read, offers))
         #expect(state.cumulative(member).allows(.write, offers))
         #expect(!state.cumulative(plain).allows(.write, offers))
+        // An older addition arrives late. It loses to the removal, but validates past writes.
         state.insert(north(true, at: 1))
         #expect(!state.current(plain).allows(.read, offers))
         #expect(state.cumulative(plain).allows(.write, offers))
@@ -103,6 +109,8 @@ import Testing
         }
     }
 
+    /// A central server writes a removal, and then signs other commits with the same sequence
+    /// number. The receiver must keep the removal even though its commit loses that fork.
     @Test func `survive a fork by the server that carried them`() async throws {
         let (identity, carrier) = (
             mesh.identity("a"), PeerWriter(mesh.identity("c", central: true))
@@ -121,6 +129,7 @@ import Testing
         for stamp: UInt64 in 1...64 {
             _ = try await store.receive(carrier.fill(try message(addition, stamp: stamp).commits))
         }
+        // The receiver writes the removal again in its own log, and still has it after a restart.
         Republisher(writer: store.writer).nextPass(now: Instant(nanoseconds: 0))?()
         store.writer.waitUntilIdle()
         let rewritten = try store.reader.get(RecordKey("\(removal.id)"), in: FleetChange.scope)

@@ -7,6 +7,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A revocation expels a node. For each of the node's logs it has a cutoff, the last sequence
+/// number that stays valid. A log without a cutoff is void, which `RevokedLogs.end` reports as 0.
 @Suite struct `A revocation` {
     private let mesh: TestMesh
     private let node: NodeID = TestMesh.bytes(3, 3)
@@ -113,8 +115,7 @@ import Testing
             let decoded = try Revocation(decoding: part.encoded, root: mesh.root)
             #expect(decoded == part)
             logs.add(decoded)
-            // Each part affects only its own span, so this cutoff appears with the part that has
-            // it.
+            // Generation 3 belongs to the first part, which is added last.
             let isLast = part == parts[0]
             #expect(
                 (logs.end(of: Author(node: node, generation: WriterGeneration(3)), in: scope) == 4)

@@ -8,6 +8,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// The root document lists a mesh's keys, and a key rotation appends a version to it. The version's
+/// allowlist names the signatures of retired keys that stay valid. `TestMesh` has three root keys,
+/// two of which must sign.
 @Suite struct `A new version of the root document` {
     private let enrol = TestMesh.key(90, 1)
 

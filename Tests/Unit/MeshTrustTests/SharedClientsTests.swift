@@ -4,6 +4,8 @@ import MeshCore
 import MeshTrust
 import Testing
 
+/// Two servers share clients if a client may fail over from one to the other. Here the central site
+/// "hq" was sharded into the partitions "p1" and "p2", and "backup" is a separate centre.
 @Suite struct `Servers that share clients` {
     private func ticket(_ site: String, isCentral: Bool = true, splitFrom centre: String? = nil)
         -> Ticket

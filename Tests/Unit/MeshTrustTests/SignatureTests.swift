@@ -8,6 +8,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Ed25519 libraries disagree about edge cases of a signature (R, S). All nodes must refuse the
+/// same ones, or they would store different records.
 @Suite struct `Strict signature verification` {
     @Test func `passes the known-answer tests on this machine`() throws { try Sodium.start() }
 

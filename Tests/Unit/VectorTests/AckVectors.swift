@@ -6,7 +6,8 @@ import MeshReplication
 import MeshTesting
 
 /// Generates the test vectors for ack requests (format `want`), replica acks (format `holding`),
-/// rights requests, and the extensions for request IDs and ack levels.
+/// requests for counter rights, and the extensions for request IDs and ack levels. In the files'
+/// descriptions, a "place" is a sequence number and a request's "name" is its idempotency key.
 enum AckVectors {
     static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let ack = try ReplicaAck(decoding: bytes)
@@ -28,6 +29,7 @@ enum AckVectors {
         }
         let scope = Scope(namespace: "orders", audience: .site("s1"))
         let log = LogName(scope: scope, author: author)
+        // An ack request ends with an 8-byte sequence number and a byte for who must store the log.
         let ackRequest = AckRequest(log, through: 9, .centre).encoded
         try write("want", "ok", "ok", ackRequest, "Does the centre hold the log up to 9?")
         try write(
@@ -63,6 +65,7 @@ enum AckVectors {
         let bytes = ack.encoded
         try write("holding", "ok", "ok", bytes, "A server holds the log up to 9.")
         var changed = bytes
+        // This byte is in the commit's hash, which precedes the 64-byte signature.
         changed[changed.count - 70] ^= 1
         try write(
             "holding", "changed", "refused \(Refusal.badSignature)", changed,

@@ -9,6 +9,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Each `admission-*` vector is a message of commits from a peer. It is fed to a fresh store that
+/// knows only the `*-given-*` certificates, policies and revocations. The store accepts it, refuses
+/// it, reports a gap in the log, or waits for a dependency ("waits place" means another record).
 @Suite struct `The test vectors for validating commits` {
     @Test func `have the expected outcome, and store records only if accepted`() async throws {
         let (all, mesh) = (try Vector.all(), try TestMesh())

@@ -5,7 +5,9 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// Generates valid and invalid test vectors for change-feed checkpoints.
+/// Generates valid and invalid test vectors for checkpoints, which record a change-feed consumer's
+/// progress in each log. In the files' descriptions, a "place" is a sequence number, a "follower"
+/// is a consumer, and "parts" are the buckets into which many logs are compacted.
 enum CheckpointVectors {
     static func reencode(_ bytes: [UInt8]) throws -> [UInt8] {
         try #require(try Checkpoint(decoding: bytes).encoded)
@@ -37,6 +39,7 @@ enum CheckpointVectors {
         func writeInvalid(
             _ fault: String, _ logs: [(UInt64, UInt64)], parts: [UInt8] = [0], _ text: String
         ) throws {
+            // The layout is in the article `Checkpoints`: a version, a server, and then one scope.
             var writer = WireWriter()
             writer.u8(1)
             writer.u64(7)

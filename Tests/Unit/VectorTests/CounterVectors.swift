@@ -5,8 +5,11 @@ import MeshCrypto
 import MeshReplication
 import MeshTesting
 
-/// Generates valid and invalid test vectors for counter cells. In the files' names and
-/// descriptions, a "life" is a writer generation, and a cell that "lost its place" lost a fork.
+/// Generates valid and invalid test vectors for counter cells. A cell is one node's contribution to
+/// a replicated counter. For each writer generation it has a total and lists recent increments.
+///
+/// In the files' names and descriptions, a "life" is a writer generation, "named" means listed, and
+/// a cell that "lost its place" lost a fork.
 enum CounterVectors {
     static func write() throws {
         let two = CounterCell([

@@ -34,6 +34,7 @@ enum DigestVectors {
         ]
     }
 
+    /// Builds each preimage by hand. Its first byte is its kind: 0 leaf, 1 node, 2 log or 4 scope.
     static func write(_ author: Author) throws {
         var preimages: [(String, WireWriter)] = []
         var leafWriter = WireWriter()

@@ -7,7 +7,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Generates valid and invalid test vectors for erasures and their receipts.
+/// Generates valid and invalid test vectors for erasures and their receipts. An erasure is an
+/// operator's signed order to remove all versions of some keys; a receipt reports a server's
+/// result.
 enum ErasureVectors {
     static func write(_ mesh: TestMesh, _ author: Author) throws {
         let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)
@@ -38,6 +40,7 @@ enum ErasureVectors {
                 erasure.encoded, Array("orders".utf8), Array(name.utf8))
             try writeInvalid("erasure", fault, bytes, text)
         }
+        // A receipt has its outcome in byte 1, and the number of listed IDs (up to 16) in byte 34.
         let older = (1...17).map { Hex.encode([UInt8](repeating: $0, count: 16)) }
         let receipt = ErasureReceipt(.scrubbed, for: [erasure.id] + older).encoded
         try `The vectors`().writeValid(

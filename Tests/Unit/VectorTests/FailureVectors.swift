@@ -10,8 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Generates the test vectors for cursors, and invalid ones for formats without their own
-/// generator.
+/// Generates the test vectors for change-feed cursors, and invalid ones for the formats that have
+/// no generator of their own. The last string of each case is the description in the vector's file.
 enum FailureVectors {
     static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
@@ -24,6 +24,8 @@ enum FailureVectors {
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
+        // A "turn" is an anti-entropy message. Each of these starts with the tag of a part, and
+        // breaks one limit of the article `SyncProtocol`.
         for (fault, bytes, comment): (String, [UInt8], String) in [
             ("part", [9], "A part that there is not."),
             ("window", [1, 2, 2] + repeatElement(0, count: 16), "The third of two windows."),

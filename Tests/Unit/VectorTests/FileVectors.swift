@@ -6,6 +6,8 @@ import MeshCrypto
 import MeshReplication
 import Testing
 
+/// A file is stored as a head record that describes it, a marker for the upload attempt, and chunk
+/// records. The vector `file-records` has the head's JSON, and then the keys of the other records.
 @Suite struct FileVectors {
     private let lines: [String]
 
@@ -29,6 +31,7 @@ import Testing
         #expect(parts.allSatisfy { FilePart.owner(of: $0) == key })
     }
 
+    /// Each argument is a text in the valid head, and its replacement.
     @Test(arguments: [
         ["65537", "-1"], ["65537", "67108865"], ["png", #"png\r\n"#], ["upload", "other"],
         ["}", ""],

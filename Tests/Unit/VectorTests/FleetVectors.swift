@@ -7,6 +7,8 @@ import MeshTesting
 import MeshTrust
 
 extension `The vectors` {
+    /// Generates the test vectors for an operator's signed changes to groups and seed addresses,
+    /// and for the receipt with which a server reports that it has applied them.
     func writeFleetChanges() throws {
         func sign(_ setting: FleetChange.Setting, key: SigningKey) -> FleetChange {
             FleetChange(setting, created: 1_700_000_000_000, key: key, mesh: mesh.root.meshID)

@@ -4,7 +4,10 @@ import MeshCore
 import MeshLink
 
 /// Generates valid and invalid test vectors for the envelopes of link messages. Payloads, such as
-/// ack requests (`want`) and acks (`holding`), have vectors of their own.
+/// ack requests (`want`) and acks (`holding`), have vectors of their own ("judged apart").
+///
+/// The last string of each case is the description in the vector's file. Raw bytes start with the
+/// message type: 46 is `leaving`, 58 is `window`, and 200 and 201 are unassigned.
 enum LinkVectors {
     static func write() throws {
         func write(_ name: String, _ expect: String, _ bytes: [UInt8], _ text: String) throws {

@@ -6,7 +6,9 @@ import MeshCrypto
 import MeshLink
 import Testing
 
-/// Plays one end of a multiplexed link through a transcript. Format: the article `LinkProtocol`.
+/// Replays a transcript against one end of a multiplexed link. `plain:` and `compressed:` start a
+/// link, `send:` and `in:` are inputs, and `out:`, `idle:`, `deliver:` and `close:` are
+/// expectations. The article `LinkProtocol` specifies the format.
 private struct Player {
     private static let now = Instant(nanoseconds: 0)
 
@@ -54,6 +56,7 @@ private struct Player {
         } catch { closed = error.code.rawValue }
     }
 
+    /// Expands fields of the forms `HEX`, `HEX*COUNT` and `data[START:END]`.
     private func bytes(_ fields: ArraySlice<Substring>) throws -> [UInt8] {
         var bytes: [UInt8] = []
         for field in fields {

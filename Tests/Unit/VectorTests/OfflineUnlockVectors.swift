@@ -6,6 +6,8 @@ import MeshCrypto
 import MeshTrust
 import Testing
 
+/// An encrypted server that is offline displays a challenge, and someone types the matching code.
+/// The code decrypts the key slot, a file with the storage key. The vector has one of each.
 @Suite struct `The offline unlock` {
     private let node: NodeID
     private let key: Bytes32
@@ -58,6 +60,7 @@ import Testing
     }
 
     @Test func `names the group of every wrong, missing, extra or exchanged digit`() {
+        // Each group takes seven characters: six digits and a hyphen.
         let right: [Character] = Array(code)
         for index in right.indices where right[index] != "-" {
             let (before, after) = (String(right[..<index]), String(right[(index + 1)...]))

@@ -6,7 +6,8 @@ import MeshMembership
 import MeshReplication
 import MeshTesting
 
-/// Generates valid and invalid test vectors for a server's signed health report.
+/// Generates valid and invalid test vectors for a server's signed health report. In the files'
+/// names and descriptions, a "trouble" is a health code, and "room" is free disk space.
 enum ReportVectors {
     static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let report = try ServerReport(decoding: bytes)

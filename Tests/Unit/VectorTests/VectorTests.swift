@@ -55,6 +55,9 @@ extension Vector {
     }
 }
 
+/// Pins the wire and file formats with the vectors in the folder `Vectors`. Each must decode and
+/// re-encode to the same bytes, or be refused with the recorded error. The `write` functions
+/// regenerate the files; their last argument is the description that goes into the file.
 @Suite struct `The vectors` {
     let mesh: TestMesh
 
