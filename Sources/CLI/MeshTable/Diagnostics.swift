@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a table cannot be read.
 package struct TableError: Error, Equatable {
     package var message: String
     package var line: Int?

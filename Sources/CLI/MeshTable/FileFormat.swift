@@ -46,7 +46,6 @@ package enum FileFormat: Equatable {
     }
 }
 
-/// The syntax of a text input.
 package enum TextSyntax {
     case delimited, json
 

@@ -11,7 +11,6 @@ package typealias Bytes = ArraySlice<UInt8>
 
 /// One row of a table. Its cells share a buffer, which a reader reuses for the next row.
 package struct Row {
-    /// The longest row, in bytes.
     package static let byteCountMax = 1 << 20
     /// The most cells in a row, as in Excel.
     package static let cellCountMax = 16_384

@@ -2,9 +2,10 @@
 
 import MeshTable
 
-/// A `c` element of a worksheet.
+/// A cell as an xlsx sheet stores it: a `c` element with a value (`v` or `is`) and a formula (`f`).
 struct StoredCell {
     let reference: String
+    /// `n` number, `s` shared string, `str` formula text, `b` boolean, `d` date or `e` error.
     let type: String
     let style: Int
     private(set) var value: Bytes?
@@ -12,7 +13,7 @@ struct StoredCell {
     /// The cells that an array formula fills. Only the first of them has the formula.
     private(set) var filledRange: CellRange?
 
-    /// Only a formula that gives text can have an empty result.
+    /// Whether a formula has no saved result. An empty result is valid only for a text formula.
     var lacksResult: Bool { hasFormula && (value.map { $0.isEmpty && type != "str" } ?? true) }
 
     /// Reads the element that has just started.

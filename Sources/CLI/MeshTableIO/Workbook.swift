@@ -54,7 +54,7 @@ final class Workbook {
         formats.indices.contains(style) ? formats[style] : general
     }
 
-    /// The first call reads the whole sheet, whose calculation flag comes after its rows.
+    /// Assesses a sheet's saved formula results. This scans the whole sheet, so it is cached.
     func formulaTrust(of sheet: Sheet) throws -> FormulaTrust {
         if let known = trustByPath[sheet.path] { return known }
         var trust = FormulaTrust(needsCalculation: needsCalculation)
@@ -131,7 +131,7 @@ final class Workbook {
         return all
     }
 
-    /// Visits some elements of a part, within limits for what the caller may keep of them.
+    /// Visits the named XML elements, and limits their number and size to bound memory.
     private static func forEach(
         of elements: [String], in events: XMLEvents, countMax: Int = itemCountMax,
         _ visit: (String, XMLEvents.Attributes) -> Void

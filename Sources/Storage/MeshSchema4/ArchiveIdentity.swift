@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshTrust
 
-/// The identity that signs one server's converted records.
+/// A stand-in author that signs one server's records again when they are migrated from schema 4.
 ///
 /// A server holds other servers' records but not their keys. This key is derived from the
 /// operator's keys instead, so every server converts a record to the same commit.
@@ -28,6 +28,7 @@ struct ArchiveIdentity {
         let mesh = keys.root.meshID
         let hash = Blake2b.hash(node.array + original.body)
         let name = String(original.node.prefix(Name.byteCountMax - Self.suffix.count))
+        // The serial keeps the original's 6-byte timestamp, and derives its other 10 bytes.
         let ticket = Ticket(
             key: key.publicKey.id, serial: Array(original.serial.prefix(6) + hash.array.prefix(10)),
             site: original.site, node: name + Self.suffix, isCentral: original.isCentral,

@@ -98,7 +98,7 @@ struct LegacyDatabase {
         }
     }
 
-    /// The commits of a scope, each log's in order.
+    /// The commits of a scope, ordered by author and sequence number.
     func commits(in scope: Scope) throws -> [CommitKey] {
         let sql = """
             SELECT scope, author, first FROM batch JOIN scope ON id = scope WHERE name = ?
@@ -144,7 +144,7 @@ struct LegacyDatabase {
     }
 
     private func dot(at offset: Int, of header: LegacyHeader) -> Dot {
-        // Bounded: a decoded sequence is at most 2^62.
+        // Bounded: a decoded sequence is at most 2^62, so the sum cannot overflow.
         Dot(author: header.log.author, sequence: header.first + UInt64(offset))
     }
 }

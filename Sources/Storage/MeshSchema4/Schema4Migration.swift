@@ -20,13 +20,11 @@ package struct Schema4Migration {
         let enrol: SigningKey
         let revoke: SigningKey
 
-        /// Takes keys that the root document names.
         package init(root: RootDocument, enrol: SigningKey, revoke: SigningKey) {
             (self.root, self.enrol, self.revoke) = (root, enrol, revoke)
         }
     }
 
-    /// What the new database contains.
     package struct Report: Sendable {
         /// Live versions, including tombstones, policies and content releases.
         package var records = 0
@@ -45,7 +43,6 @@ package struct Schema4Migration {
 
     private var staging: DataDirectory { DataDirectory(directory.path + "/migrating") }
 
-    /// Where the old database is kept.
     package var backup: String { directory.migrationBackup }
 
     /// Locks the directory; fails if a server is running there.

@@ -6,7 +6,8 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Copies one scope into the new store, through the same admission checks as a peer's records.
+/// Migrates one scope (a namespace, or a site's part of it) from a schema 4 database. The converted
+/// records pass the same admission checks as a peer's.
 struct ScopeImport {
     private static let recordsPerTransaction = 500
 
@@ -85,12 +86,13 @@ struct ScopeImport {
         translation.certificates[dot.author.node].map { policy.admits([$0], to: scope) } ?? false
     }
 
-    /// Stores a server's `ArchiveIdentity`, and the summary commits that order its logs.
+    /// Stores the certificate under which a server's records are signed again, and its summaries:
+    /// empty commits which declare that its later logs supersede its earlier ones.
     private func addAuthor(_ node: NodeID, ends: [Dot]) async throws {
         guard let certificate = translation.certificates[node] else { return }
         try store.certificates.add(certificate)
         guard policy.merge != .log else { return }
-        // A revoked identity may only have the summaries that all of its revocations list.
+        // A revoked author's summary is valid only if all its revocations have the same cutoffs.
         let cutoffs = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })
         guard cutoffs.count <= 1 else { return }
         try await ingest(

@@ -9,7 +9,7 @@ internal import MeshTrust
 
 /// Fills an empty store from a schema 4 database, in dependency order.
 struct StoreImport {
-    /// Servers report their status again at startup, and revocations have a table of their own.
+    /// Namespaces to skip: servers rewrite their status at startup, and revocations have a table.
     private static let omitted = [ContentSpecification.statusNamespace, Revocation.namespace]
 
     let source: LegacyDatabase
@@ -27,10 +27,11 @@ struct StoreImport {
                 try store.notes.put(kind, node, value: value)
             }
         }
-        // Before revocations: a server that is revoked itself cannot write afterwards.
+        // Copy the tokens first: if this server is among the revoked, it cannot write afterwards.
         try await copyTokens(&report)
         let revocations = try await copyRevocations(translation, &report)
         var scopes = try source.recordCounts()
+        // Move the policies to the front, because the other scopes are validated against them.
         _ = scopes.partition { $0.name != NamespacePolicy.scope.description }
         for (name, total) in scopes {
             var copied = 0

@@ -7,9 +7,10 @@ internal import MeshTrust
 
 /// Maps schema 4 records and revocations to the current formats, without I/O.
 ///
-/// A record's commit must not depend on which other records a server holds. So old position `n`
-/// becomes a commit of one record at `2n + 1`. Commits that are not adjacent need no hash chain:
-/// the gaps look like superseded commits. Position 1 is the empty commit that opens the log.
+/// Each server converts its own copy, and all must produce the same commits although they hold
+/// different records. So the record at sequence `n` becomes a commit of its own at `2n + 1`, signed
+/// by a derived `ArchiveIdentity`. The gaps look like superseded commits, so no hash chain has to
+/// link the records. Sequence 1 is an empty commit that opens the log.
 struct Translation {
     private let keys: Schema4Migration.Keys
     private var archives: [NodeID: ArchiveIdentity] = [:]
@@ -35,11 +36,11 @@ struct Translation {
         let author = Author(
             node: archive(of: old.author.node).node,
             generation: WriterGeneration(random: old.author.generation.value))
-        // Bounded: by the minimum, which only a forged position reaches.
+        // Bounded: `min` prevents an overflow. Only a forged sequence number is that large.
         return Dot(author: author, sequence: 2 * min(old.sequence, Dot.sequenceMax / 4) + 1)
     }
 
-    /// Consecutive live records of one log, following the record at `previous` if there is one.
+    /// Converts consecutive live records of one log. `previous` is the last one already converted.
     func run(
         _ records: [LegacyRecord], after previous: Dot?, in scope: Scope, policy: PolicyID,
         merge: MergeKind
@@ -50,7 +51,7 @@ struct Translation {
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
-        // A version whose context names its own log supersedes the earlier logs in `summaries`.
+        // Add the record's own log to its causal context, so that `summaries` applies to it.
         let own = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(
@@ -69,10 +70,10 @@ struct Translation {
         )
     }
 
-    /// Returns empty commits that list one server's logs in order, each with its last position.
+    /// Returns summaries: empty commits that list a server's logs in order, each with its end.
     ///
-    /// In schema 4 a later incarnation superseded all earlier ones. Summaries can express that, and
-    /// they combine, so servers that know different log ends do not contradict each other.
+    /// In schema 4, a server's later log superseded its earlier ones, which a summary now declares.
+    /// Summaries merge, so servers that know different log ends do not contradict each other.
     func summaries(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
         guard let node = ends.first?.author.node else { return [] }
         let archive = archive(of: node)
@@ -94,7 +95,8 @@ struct Translation {
         }
     }
 
-    /// Lists that each fit a summary. Summaries are not transitive, so every two logs share a list.
+    /// Splits the logs into lists that each fit into one summary. Order is not transitive across
+    /// summaries, so every pair of logs must appear together in some list.
     private static func pairings(of lineage: [Inheritance]) -> [[Inheritance]] {
         if lineage.count <= CommitHeader.inheritsMax { return [lineage] }
         let half = CommitHeader.inheritsMax / 2
@@ -137,7 +139,7 @@ struct Translation {
         // The earliest definition used to win and now the latest does, so time is reversed. The
         // results lie before 2005, and any policy signed later takes precedence.
         let latest: UInt64 = 1 << 40
-        // Bounded: by the minimum.
+        // Bounded: `min` prevents an underflow.
         let created = latest - min(old.stamp.milliseconds / 4, latest)
         var signed = old
         signed.body =

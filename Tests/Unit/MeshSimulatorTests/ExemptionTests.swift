@@ -6,11 +6,15 @@ import Testing
 
 @testable import MeshSimulator
 
-/// An exemption is an acknowledged write that the oracle stops checking because of a fault.
+/// Tests the simulator's oracle, which checks that no acknowledged write is lost or resurrected.
+///
+/// Some faults make that impossible, so the oracle exempts the affected writes and counts them by
+/// reason. Exempting too many would hide bugs. The tests write one key, on numbered server disks.
 @Suite("The oracle's exemptions") struct ExemptionTests {
     private let cell = Oracle.Cell(scope: "notes", key: "k")
     private var oracle = Oracle()
 
+    /// Records an acknowledged write that replaces the writes `saw`, and returns its ID.
     @discardableResult
     private mutating func put(on disk: Oracle.DiskID, over saw: [Oracle.WriteID] = []) -> Int {
         let id = oracle.write(cell, .register, isDeletion: false, saw: saw, on: disk)
@@ -18,6 +22,7 @@ import Testing
         return id
     }
 
+    /// Whether a converged server may return exactly these writes for the key.
     private func accepts(_ values: [Oracle.WriteID]) -> Bool {
         oracle.check([cell: values], reads: { _ in true }) == nil
     }
@@ -49,6 +54,7 @@ import Testing
         let kept = put(on: 0)
         oracle.observe(cell, shows: [kept], on: 1)
         put(on: 2)
+        // The revoking server (the witness) has received only the first write.
         oracle.revoke([0, 2], witness: [cell: [kept]])
         #expect(oracle.exemptions == [.revocation: 1] && accepts([kept]) && !accepts([]))
     }
@@ -77,6 +83,8 @@ import Testing
     @Test(arguments: [("kill", false), ("wipe", true)])
     func `are in the report of a run`(fault: String, losesDisk: Bool) throws {
         try Sodium.start()
+        // A site's only server loses its WAN link, accepts three writes and four increments
+        // (`rush`), and then either crashes or loses its disk.
         let text = """
             sites 1 servers 1
             at 4s wan cut s1

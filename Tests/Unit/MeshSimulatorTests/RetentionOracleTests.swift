@@ -3,6 +3,11 @@
 import MeshOracle
 import Testing
 
+/// Tests the simulator's checker for retention, which reports records that are removed too early,
+/// kept too long or resurrected.
+///
+/// Server 0 writes one key, and server 1 is audited. A log entry must stay for 10 days after it has
+/// reached the centre, and be gone 2 days later. A register's current value never expires.
 @Suite("The retention oracle") struct RetentionOracleTests {
     private let cell = Oracle.Cell(scope: "shop", key: "a")
     private var oracle = RetentionOracle(period: 10, slack: 2)
@@ -23,6 +28,7 @@ import Testing
 
     @Test mutating func `counts an entry's period from its arrival at the centre`() {
         let id = write(.entry)
+        // The entry reaches the centre on day 100, so it may go on day 110 and must by day 112.
         #expect(audit(day: 100, shows: [])?.hasPrefix("has lost") == true)
         oracle.noteArrivals { _ in [id] }
         #expect(audit(day: 109, shows: [])?.hasPrefix("has lost") == true)
@@ -53,6 +59,7 @@ import Testing
         let old = write(.value)
         let new = write(.value, saw: [write(.value, saw: [old])])
         for _ in 0..<2 { #expect(audit(day: 1, shows: [old, new], isConverged: false) == nil) }
+        // The old value is a violation after convergence, or once the server has dropped it.
         let catchingUp = oracle
         #expect(audit(day: 1, shows: [old, new])?.hasSuffix("was replaced") == true)
         oracle = catchingUp
@@ -64,6 +71,7 @@ import Testing
     @Test mutating func `allows a deleted value only until a restored server has converged`() {
         let id = write(.value)
         #expect(audit(day: 1, shows: [id]) == nil)
+        // Back up server 1 before the deletion, and restore it afterwards.
         let image = oracle.image(of: 1)
         _ = write(.deletion, saw: [id])
         #expect(audit(day: 2, shows: []) == nil)

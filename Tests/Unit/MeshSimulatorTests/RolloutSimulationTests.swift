@@ -5,6 +5,8 @@ import Testing
 
 @testable import MeshSimulator
 
+/// Runs the seeded simulation of content rollouts, in which sites activate a new version of some
+/// files in stages, under random faults.
 @Suite struct `The rollout simulation` {
     @Test func `holds its invariants and exercises every event`() throws {
         try Sodium.start()
@@ -23,8 +25,12 @@ import Testing
     }
 }
 
+/// Feeds scripted histories to that simulation's invariant checker, to show that it detects bugs.
 @Suite struct `The rollout checker` {
-    /// Server `a` serves the healthy version 2. Version 4 is due at minute 10, at `b` in stage 1.
+    /// Returns the violation that `history` causes, or "none".
+    ///
+    /// At the start, server `a` serves the healthy version 2. Version 4 is due at minute 10, for
+    /// `a` in stage 0 and for `b` in stage 1. The `at:` arguments are seconds.
     private func violation(_ history: (inout RolloutChecker) -> Void) -> String {
         var checker = RolloutChecker()
         checker.joined("a", site: "s1", hasProbe: true)

@@ -7,6 +7,9 @@ import Testing
 
 @testable import MeshSimulator
 
+/// Tests the parser of the simulator's scripts of timed writes and faults.
+///
+/// `s1-2` is server 2 of site 1. `marks` lists the coverage points that a run must reach.
 @Suite("A scenario") struct ScenarioTests {
     @Test func `is parsed with its steps sorted by time`() throws {
         let scenario = try Scenario(
@@ -49,6 +52,7 @@ import Testing
     }
 }
 
+/// Checks that the simulator itself is deterministic, and that it can fail a run.
 @Suite("A simulated mesh") struct SimulationTests {
     private static let text = """
         sites 1 servers 2
@@ -120,6 +124,7 @@ import Testing
     }
 }
 
+/// Checks that membership and broadcast stay cheap at a simulated site of 40 servers.
 @Suite("A large site") struct LargeSiteTests {
     @Test(.enabled(if: runsSlowTests))
     func `keeps few links per server, and delivers each commit about once to each`() throws {
@@ -137,6 +142,7 @@ import Testing
             site.run(.seconds(1))
             #expect(site.replicaCount(of: 7, sequence: sequence) == 40)
         }
+        // Five commits went to 39 peers each.
         let perServer = Double(site.commitDeliveries - deliveries) / 5 / 39
         #expect((1.0...1.2).contains(perServer), "\(perServer)")
     }
@@ -155,6 +161,7 @@ import Testing
         }
         #expect(site.unreachableCount == 4 * 36)
         site.run(.seconds(30))
+        // Once idle, each of the 36 survivors sends fewer than four messages a second.
         let before = site.sent.messages
         site.run(.seconds(30))
         #expect(Double(site.sent.messages - before) / 30 / 36 < 4)

@@ -16,6 +16,8 @@ import Testing
         _ = add(-1, as: 3, to: [1, 2])
     }
 
+    /// Applies an increment on disk 1, which already has the increments `held`. Returns the
+    /// violation, if any.
     private mutating func add(_ amount: Int64, as id: UInt64, to held: Set<UInt64>) -> String? {
         ledger.request(id, amount: amount)
         ledger.respond(to: id, isApplied: true)
@@ -26,6 +28,7 @@ import Testing
     mutating func `allows selling an item twice only after an undetectable disk fault`(
         fault: StockLedger.Fault
     ) {
+        // The centre has both sales. The shop's disk then loses them, and the shop sells again.
         ledger.observe([1, 2, 3], on: 0)
         ledger.observe([1], on: 1, after: fault)
         let resale: String? = add(-1, as: 4, to: [1])
@@ -36,6 +39,7 @@ import Testing
     }
 
     @Test mutating func `exempts only the sale that was lost`() {
+        // Only the first sale reaches the centre before the shop's disk is wiped.
         ledger.observe([1, 2], on: 0)
         ledger.observe([], on: 1, after: .detectable)
         #expect(ledger.exemptCount == 1 && ledger.check(1) == nil && ledger.check(2) != nil)

@@ -5,7 +5,11 @@ import Testing
 
 @testable import MeshTable
 
+/// Tests how `meshctl import` parses numbers, dates and spreadsheet cells in local notations.
+///
+/// In each table, nil means that the text must be rejected.
 @Suite struct NotationTests {
+    /// A text, and its JSON value when read with a decimal point and with a decimal comma.
     static let numbers: [(String, String?, String?)] = [
         ("12.90", "12.90", nil), ("4,50", nil, "4.50"), ("1,299", "1299", "1.299"),
         ("0,125", nil, "0.125"), ("1.299,00 €", nil, "1299.00"), ("-$1,299.5", "-1299.5", nil),
@@ -29,6 +33,7 @@ import Testing
         #expect(found == [point, comma])
     }
 
+    /// A text, the order to assume if it is ambiguous, and the date in ISO 8601.
     static let dates: [(String, DateOrder, String?)] = [
         ("3/4/2026", .mdy, "2026-03-04"), ("03.04.26", .dmy, "2026-04-03"),
         ("2026/3/4", .dmy, "2026-03-04"), ("4 Mar 2026", .mdy, "2026-03-04"),
@@ -50,6 +55,7 @@ import Testing
         }
     }
 
+    /// An xlsx number format, the value stored in the file, and the text to import.
     static let cells: [(String, String, String)] = [
         ("General", "2.4900000000000002", "2.49"),
         ("0.00E+00", "4.006381333931E12", "4006381333931"),

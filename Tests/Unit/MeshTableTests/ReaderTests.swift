@@ -35,18 +35,25 @@ private func read(_ bytes: [UInt8], chunkSize: Int) -> [String] {
     return found
 }
 
+/// Tests how `meshctl import` turns CSV, TSV and JSON into records, including format detection.
+///
+/// The readers stream, so the input is also fed in tiny chunks that split characters and quotes.
 @Suite struct ReaderTests {
+    /// An input with the key column `k`, and its records as JSON. An error is `LINE: MESSAGE`.
     static let cases: [(String, [String])] = [
         (
             "k,v\r\n1,\"a\r\n\"\"b\"\"\"\r2,😀",
             [#"{"k":"1","v":"a\r\n\"b\""}"#, #"{"k":"2","v":"😀"}"#]
         ),
+        // Padding and stray quotes.
         ("k, v\n1 , \"a, b \" \n", [#"{"k":"1","v":"a, b "}"#]),
         ("k,v\n1,\"a\" b\n", [#"{"k":"1","v":"\"a\" b"}"#]),
         ("k\tv\n1\t\"a\nb\"\n2\t\"c\n", [#"{"k":"1","v":"a\nb"}"#, #"{"k":"2","v":"\"c"}"#]),
+        // Titles, repeated headers and totals are skipped, but a key called "total" is data.
         ("sep=;\nk;v\n1;a,b\n", [#"{"k":"1","v":"a,b"}"#]),
         ("By,k\nk,v,w\n1,2,3\nk,v,w\nTotal,,3\n", [#"{"k":"1","v":"2","w":"3"}"#]),
         ("k,v\ntotal,1\n", [#"{"k":"total","v":"1"}"#]),
+        // Unnamed columns and trailing separators.
         (",k\n0,a\n", [#"{"":"0","k":"a"}"#]),
         ("k,v\n1,a,\n2,b,\n", [#"{"k":"1","v":"a"}"#, #"{"k":"2","v":"b"}"#]),
         ("k,v,w\n1,a,\n2,b,c,\n", [#"{"k":"1","v":"a","w":""}"#, "3: expected 3 fields, found 4"]),
@@ -54,8 +61,10 @@ private func read(_ bytes: [UInt8], chunkSize: Int) -> [String] {
             "k,v,\n1,a,\n2,b,c\n",
             [#"{"k":"1","v":"a"}"#, "3: 'c' is in column 3, which has no name in the header"]
         ),
+        // Malformed tables.
         ("k,v\n1,\"a\nb\"\n2,\"c\n", [#"{"k":"1","v":"a\nb"}"#, "4: unterminated quoted field"]),
         ("k,v,v\n", ["1: duplicate column 'v'"]),
+        // JSON arrays.
         ("[{\"k\": \"a }\\\"\"},\n{\"k\":\n2}]", [#"{"k":"a }\""}"#, #"{"k":2}"#]),
         (
             "[{\"k\":1}",

@@ -2,7 +2,9 @@
 
 import MeshTrust
 
-/// The sites whose records a backup can hold, according to the ticket of its server.
+/// Warns when a restore selects sites that the backed-up server did not replicate.
+///
+/// That server's enrolment ticket names its site or, for a shard, its hash range of sites.
 struct BackupCoverage {
     let ticket: Ticket
 

@@ -52,7 +52,6 @@ struct BackupInput {
         return try verifier.finish()
     }
 
-    /// Writes the input, as it is, to a new file.
     func copy(to path: String) throws {
         let copy = try OpenFile(creating: path)
         try forEachChunk { try copy.write($0[...]) }
@@ -66,7 +65,7 @@ struct BackupInput {
         }
     }
 
-    /// Recognises what operators may mistake for a backup.
+    /// Returns an explanation if the input is an SQL dump or a compressed file.
     private static func advice(for head: [UInt8]) -> String? {
         if head.starts(with: "PRAGMA foreign_keys".utf8) {
             return

@@ -6,7 +6,6 @@ import MeshClient
 import MeshIdentity
 import MeshStore
 
-/// What an intact backup holds.
 struct BackupSummary: CustomStringConvertible {
     let manifest: BackupManifest
     let byteCount: Int
@@ -17,14 +16,14 @@ struct BackupSummary: CustomStringConvertible {
     }
 }
 
-/// Checks an archive as it passes, and reads its manifest.
+/// Verifies a backup archive while it is streamed, and reads its manifest (the first entry).
 struct BackupVerifier {
     private let name: String
     private var decoder = ArchiveDecoder()
     private var entryCount = 0
     private var byteCount = 0
     private var manifest: [UInt8] = []
-    /// The files that either format requires, and that have not been seen.
+    /// The files not seen yet, of those that an SQLite or a PostgreSQL (`hasTables`) backup needs.
     private var unseen: Set<String> = requiredFiles(hasTables: true).union(
         requiredFiles(hasTables: false))
 

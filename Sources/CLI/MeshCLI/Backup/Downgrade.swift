@@ -7,7 +7,6 @@ import MeshIdentity
 import MeshSQLite
 import MeshStore
 
-/// Undoes the schema migrations of a data directory.
 struct Downgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "downgrade",

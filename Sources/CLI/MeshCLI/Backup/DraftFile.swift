@@ -30,7 +30,7 @@ final class DraftFile {
         path = URL(filePath: target).resolvingSymlinksInPath().path
         try Self.protectServerFile(at: path)
         temporary = "\(path).\(getpid()).partial"
-        // Where the file system allows it the draft has no name, so not even SIGKILL leaves it.
+        // Prefer an unnamed file, which the kernel removes even if this process is killed.
         var descriptor: CInt = -1
         if access("/proc/self/fd", F_OK) == 0 {
             descriptor = open(DataDirectory.folder(of: path), Self.unnamed | O_RDWR, 0o600)
@@ -81,7 +81,7 @@ final class DraftFile {
         try OpenFile.sync(directory: DataDirectory.folder(of: path))
     }
 
-    /// Also drops the pages from the cache, where they would displace the server's.
+    /// Syncs the file, and evicts it from the page cache to leave room for the server's data.
     private func flush() throws {
         try file.sync()
         posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED)

@@ -21,9 +21,9 @@ struct KeyValues {
     let key: [UInt8]
     /// One value, or all the entries of a log that share the key. The visible one comes first.
     var values: [Value]
-    /// The state of the key on the server.
+    /// The key's ETag on the server, which makes the restoring write conditional.
     var etag = ""
-    /// Whether an erasure covers what the backup holds of the key.
+    /// Whether an operator has since erased this value for good, so it must not be restored.
     var isErased = false
     /// How long the backup's value has left to live; nil if it is permanent.
     var secondsLeft: Int64?
@@ -77,7 +77,7 @@ struct KeyDifference {
         }
     }
 
-    /// Nil if a value is not a counter's total.
+    /// Returns the increments that take a counter to `wanted`; nil for a bad value or an overflow.
     private static func increments(from live: KeyValues.Value?, to wanted: KeyValues.Value)
         -> [Int64]?
     {

@@ -45,7 +45,7 @@ struct NamespaceRestore {
         try await apply(plan)
     }
 
-    /// Opening the copy migrates it, if it has an older schema.
+    /// Unpacks the backup and opens it as a store, which migrates an older schema.
     private func open(_ input: BackupInput, in staging: StagingArea, localKeys: DataDirectory)
         throws -> Store
     {
@@ -120,7 +120,7 @@ struct NamespaceRestore {
         return all
     }
 
-    /// The namespace's policy in the backup, if the server stores it in the same way.
+    /// Returns the backup's policy for the namespace. Throws if the server's is incompatible.
     private func sharedPolicy(_ backup: Store) async throws -> NamespacePolicy {
         guard let policy = try backup.reader.policies.current(of: namespace) else {
             throw Failure("the backup has no namespace '\(namespace)'", code: 4)

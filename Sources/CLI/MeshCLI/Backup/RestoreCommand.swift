@@ -8,7 +8,6 @@ import MeshCrypto
 import MeshIdentity
 import MeshStore
 
-/// Verifies a backup, rebuilds a server from it, or writes its values back.
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Restore a server or a namespace from a backup.",

@@ -7,7 +7,9 @@ import MeshReplication
 import MeshRules
 import MeshStore
 
-/// Walks one scope of a backup and of a server in key order, a page of each at a time.
+/// Compares one scope (a namespace, or one site's part of it) in a backup and on a server.
+///
+/// It merge-joins the two in key order, a page at a time.
 struct ScopeComparison {
     private struct Cursor {
         private var page: ArraySlice<KeyValues> = []
@@ -34,7 +36,7 @@ struct ScopeComparison {
 
     private static let pageSize = 250
 
-    /// The comparison waits for the writer, which records the corruption that reads have found.
+    /// The backup's store. Its writer records any corruption that the reads find.
     let backup: StoreWriter
     let client: NodeClient
     let scope: Scope
@@ -42,7 +44,7 @@ struct ScopeComparison {
     let merge: MergeKind
     let erasures: ErasureSet
 
-    /// An erased key counts as absent from the backup.
+    /// Calls `visit` for each key. A key that was erased counts as absent from the backup.
     ///
     /// - Returns: The number of such keys, and of the expired ones that were left out.
     func run(visit: (KeyDifference) throws -> Void) async throws -> (erased: Int, expired: Int) {
@@ -59,7 +61,7 @@ struct ScopeComparison {
                 (saved, erasedCount) = (nil, erasedCount + 1)
                 if current == nil { continue }
             }
-            // An expired value stays expired, and any renewal of it stays as it is.
+            // Skip a value that has expired since the backup, even if the key was written again.
             if let left = saved?.secondsLeft, left <= 0 {
                 expiredCount += 1
                 continue

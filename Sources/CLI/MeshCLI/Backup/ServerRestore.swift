@@ -35,7 +35,7 @@ struct ServerRestore {
     }
 
     private func restore() async throws {
-        // Held on the directory itself, so that a refusal leaves no lock file.
+        // Lock the directory itself, so that a refused restore leaves no lock file behind.
         let lock = try OpenFile(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), name: path)
         defer { withExtendedLifetime(lock) {} }
         guard flock(lock.descriptor, LOCK_EX | LOCK_NB) == 0 else {
@@ -67,7 +67,8 @@ struct ServerRestore {
     private func restoreArchive(in staging: StagingArea) throws -> BackupManifest? {
         let summary = try staging.extract(input, isComplete: true)
         _ = try DataDirectory(staging.path).identity()
-        // On PostgreSQL every start begins a new writer generation.
+        // Make the server start new logs, so that it cannot reuse sequence numbers that it issued
+        // after the backup. A server on PostgreSQL (`hasTables`) does that at every start.
         if !summary.manifest.hasTables { try SQLiteRestore.endWriterGeneration(staging.database) }
         try SQLiteRestore.markRestored(staging.database)
         var status = stat()
@@ -75,7 +76,7 @@ struct ServerRestore {
         guard stat(path, &status) == 0,
             status.st_mode & 0o066 == 0 || chmod(path, status.st_mode & 0o711) == 0
         else { throw Failure.system("set the mode of", path) }
-        // A directory counts as a server's once it has the certificate.
+        // Install the certificate last, because it marks the directory as a complete server's.
         let names = try FileManager.default.contentsOfDirectory(atPath: staging.path)
         try install(names.filter { $0 != "certificate" }, from: staging)
         try install(["certificate"], from: staging)

@@ -6,7 +6,7 @@ import MeshContent
 import MeshCore
 import MeshProcess
 
-/// A channel's releases in relation to the server's clock: which are due, pending or replaced.
+/// Works out which releases (versions) of a content channel are due, pending or replaced.
 struct ChannelSchedule {
     /// Oldest first.
     let releases: [ReleaseView]
@@ -28,8 +28,8 @@ struct ChannelSchedule {
 
     func isFuture(_ release: ReleaseView) -> Bool { release.time > now }
 
-    /// The later release that prevents this one from activating: the highest number that is due
-    /// wins, so it is one for the same sites that is due no later.
+    /// Returns the release that keeps this one from activating. Servers activate the newest release
+    /// that is due, so that is any newer one for the same sites that is due no later.
     func replacement(of release: ReleaseView) -> ReleaseView? {
         releases.drop { $0.release != release.release }.dropFirst().first { later in
             !later.isHalted && later.time <= max(release.time, now)
@@ -71,7 +71,7 @@ extension ReleaseView {
     /// The activation time; empty, and so earlier than any other, for an immediate release.
     var time: String { activateAt ?? "" }
 
-    /// False only for two different sites, because the members of groups are not known here.
+    /// Whether two audiences may share a site. Group members are unknown here, so groups always do.
     fileprivate func mayOverlap(_ other: Audience) -> Bool {
         guard case .site(let own) = Audience(audience), case .site(let name) = other else {
             return true

@@ -138,7 +138,7 @@ struct Publish: AsyncParsableCommand {
         try await signer.publish(reissues)
     }
 
-    /// A script gets only a warning, because scripts for earlier versions must still publish.
+    /// Prompts before publishing an empty release. Scripts get only a warning, for compatibility.
     private func confirmIfEmpty(_ manifest: Manifest) throws {
         guard manifest.byteCount == 0, !allowEmpty else { return }
         let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
@@ -149,7 +149,7 @@ struct Publish: AsyncParsableCommand {
         try Console.confirm(channel, given: nil, to: "publish an empty release")
     }
 
-    /// Reports what the release lacks that its publisher might expect.
+    /// Warns of excluded files, and of a fallback page that only the previous release has.
     private func warn(
         about source: ContentFolder, after latest: SignedRelease?, _ client: NodeClient
     ) async throws {
@@ -172,6 +172,7 @@ struct Publish: AsyncParsableCommand {
             "release \(release.number) has a fallback page and this one has none; see --fallback")
     }
 
+    /// Returns the newest root-signed list of the channel's publish keys, or creates the first.
     private func delegation(_ folder: KeyDirectory, _ latest: SignedRelease?) throws
         -> PublisherDelegation
     {

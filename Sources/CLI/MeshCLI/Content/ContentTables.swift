@@ -100,7 +100,7 @@ struct ContentStatus: AsyncParsableCommand {
             let schedule = ChannelSchedule(channel.channel, in: view)
             for server in [channel.own] + channel.servers {
                 if server.phase == .failed { return ExitCode(3) }
-                // Servers up to version 0.2.0 send no assessment.
+                // Servers up to version 0.2.0 omit `state`, so derive it from the schedule.
                 let isDone = server.state.map { $0 == .current || $0 == .scheduled }
                 if !(isDone ?? schedule.isUpToDate(server)) { isBehind = true }
             }
@@ -240,7 +240,7 @@ extension ServerContentView {
             || (phase == .active && state != nil && state != .current)
     }
 
-    /// The reported phase, unless the assessment contradicts it.
+    /// The phase that the server last reported, or `state` if that report is out of date.
     fileprivate var label: String {
         guard let state, isUnaware || state == .behind || state == .unknown else {
             return phase.rawValue

@@ -31,7 +31,6 @@ struct FolderSnapshot {
     private let options: FolderOptions
     /// Keyed by the bytes of the path, because strings equate different Unicode forms.
     private var files: [[UInt8]: FileState] = [:]
-    /// The files and directories that were left out.
     private(set) var excluded: [String] = []
 
     var paths: [String] { files.values.map(\.path).sorted() }
@@ -105,7 +104,7 @@ struct FolderSnapshot {
         }
     }
 
-    /// Finds a stalled copy, among the processes that this user may inspect.
+    /// Searches `/proc` for a process that has one of the files open for writing.
     private func openForWriting() -> (path: String, process: String)? {
         guard let resolved = realpath(root, nil) else { return nil }
         defer { free(resolved) }

@@ -9,8 +9,8 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
+/// The keys and counters with which an operator signs the releases of content channels.
 extension KeyDirectory {
-    /// Loads the signing keys whose file names start with `prefix`.
     func signingKeys(_ prefix: String) throws -> [SigningKey] {
         let names = try FileManager.default.names(in: path)
         return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {

@@ -7,7 +7,10 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// Signs new releases of one channel for one server.
+/// Signs new releases (versions) of a content channel.
+///
+/// A new release cancels lower-numbered ones that are still scheduled. To keep those, this type
+/// reissues them with higher numbers.
 struct ReleaseSigner {
     /// A scheduled release with a new number, ready to follow the release that displaced it.
     struct Reissue {

@@ -5,8 +5,10 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// The approvals that a key directory has signed. A rotation that keeps the ticket of a server
-/// which the centre has not seen yet must keep its approval too.
+/// A file in the key directory that lists the servers which the operator has approved.
+///
+/// Rotating the enrol key invalidates every approval that the rotation does not list. This file
+/// supplies the approvals of servers that have not reached the centre yet.
 struct ApprovalLog {
     /// One line for each approval: the hashes of the ticket and of the approval, in hexadecimal.
     private static let file: String = "approvals"
@@ -20,7 +22,6 @@ struct ApprovalLog {
         try folder.write(try contents() + line.utf8, Self.file)
     }
 
-    /// The hashes of the approvals, by the hash of their ticket.
     func byTicket() throws -> [Digest: [Digest]] {
         var approvals: [Digest: [Digest]] = [:]
         let text: String = String(decoding: try contents(), as: UTF8.self)

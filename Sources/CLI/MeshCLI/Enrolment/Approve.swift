@@ -7,7 +7,6 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// Approves a server that joined with a ticket created with `--needs-approval`.
 struct Approve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "approve",

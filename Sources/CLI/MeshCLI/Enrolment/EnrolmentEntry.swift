@@ -5,14 +5,15 @@ import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// A server or an unused ticket, as an operator selects it with `--include`.
+/// A server or an unused enrolment ticket, and whether it survives a rotation of the enrol key.
+///
+/// Trusted entries are kept by default. The operator selects any others with `--include`.
 struct EnrolmentEntry {
     /// The node ID, or the name of an unused ticket.
     let id: String
     let ticket: IssuedTicket
     /// Whether the key directory lists the ticket.
     let isRecorded: Bool
-    /// Whether a rotation keeps it by default.
     let isTrusted: Bool
 
     var name: String { "\(ticket.site)/\(ticket.node)" }
@@ -26,7 +27,7 @@ struct EnrolmentEntry {
         isTrusted = certificate.isTrusted && (isRecorded || root.allowlist.contains(document))
     }
 
-    /// An unused ticket may have been stolen with the keys, so only a rotation can vouch for it.
+    /// An unused ticket may be stolen, so it is trusted only if an earlier rotation kept it.
     init(unused ticket: IssuedTicket, root: RootDocument) {
         id = ticket.name
         self.ticket = ticket

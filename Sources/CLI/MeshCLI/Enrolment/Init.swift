@@ -59,7 +59,7 @@ struct Init: ParsableCommand {
         Console.line("The server is running. Check it with: sudo meshctl check")
     }
 
-    /// Fails before any key exists, so that the command can simply be run again.
+    /// Checks both directories before any key is created, so that a failed run can be repeated.
     private func prepare(_ directory: DataDirectory, keys: KeyDirectory) throws {
         guard !directory.isJoined, !FileManager.default.fileExists(atPath: directory.database)
         else {

@@ -44,7 +44,7 @@ struct Leave: AsyncParsableCommand {
                 ?? "left the mesh without handing over its records")
     }
 
-    /// Discarded records do not replicate, so no peer takes them over.
+    /// Warns if this server archives records lost to a revocation or fork. No peer inherits them.
     private func confirmLossOfDiscards(_ client: NodeClient) async throws {
         let open: [IncidentView]
         do {

@@ -61,7 +61,7 @@ struct Migrate: AsyncParsableCommand {
         guard report.invalid.isEmpty || skipInvalid else {
             throw Failure("nothing was converted; use --skip-invalid to convert the rest")
         }
-        // Key rotation discards servers, with their records, unless the folder lists their tickets.
+        // Record the servers' tickets, or the next key rotation would expel them and their data.
         let listed = Set(try folder.issuedTickets().map(\.serial))
         try folder.recordIssued(
             report.tickets.filter { !listed.contains($0.serial) }.map { IssuedTicket($0) })

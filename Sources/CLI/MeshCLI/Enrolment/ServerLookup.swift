@@ -6,7 +6,8 @@ import MeshCore
 import MeshSetup
 import MeshTrust
 
-/// Finds a server by its certificate, or by its ticket if a rebuilt centre has not seen it yet.
+/// Resolves the server that an operator names to its certificates. If the centre has none, as after
+/// a rebuild, it falls back to the enrolment tickets that the key directory has issued.
 struct ServerLookup {
     enum Match {
         case known(newest: Certificate, all: [Certificate])

@@ -4,7 +4,8 @@ import FoundationEssentials
 import MeshCore
 import MeshTrust
 
-/// The public part of issued tickets, which describes a server whose certificate is out of reach.
+/// Stores the public part of issued enrolment tickets, so that a server's role and groups are known
+/// even if the centre lacks its certificate.
 ///
 /// It has a file of its own because older versions refuse a further column in `tickets`.
 struct TicketBodies {

@@ -4,7 +4,7 @@ import FoundationEssentials
 import MeshCore
 import MeshTrust
 
-/// The seeds of issued tickets, kept in the key directory because a certificate does not have them.
+/// Stores the seed addresses of issued enrolment tickets, which a server's certificate omits.
 struct TicketSeeds {
     /// One line for each ticket: its serial in hexadecimal, then its seeds.
     private static let file = "ticket-seeds"

@@ -4,7 +4,8 @@ import ArgumentParser
 import FoundationEssentials
 import MeshClient
 
-/// Reads and writes the records that `meshbridge` keeps in its namespace.
+/// Controls `meshbridge`, whose connectors exchange data with external systems. The commands read
+/// its status records and write request records, both in a shared namespace.
 struct BridgeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bridge",
@@ -43,7 +44,7 @@ struct BridgeCommand: AsyncParsableCommand {
             return values
         }
 
-        /// Each has the time at which a server stored it, because the bridge's clock may be wrong.
+        /// Returns all statuses, dated by the server's clock because the bridge's may be wrong.
         func statuses() async throws -> [ConnectorStatus] {
             try await datedRecords(ConnectorKeys.statusPrefix, as: ConnectorStatus.self).map {
                 record in

@@ -5,7 +5,7 @@ import FoundationEssentials
 import MeshClient
 
 extension BridgeCommand {
-    /// Stores a request, and waits for the answer in the bridge's status.
+    /// Writes a request record for `meshbridge`, and polls its status records for the response.
     struct RequestSender: ParsableArguments {
         @OptionGroup var location: Location
         @Option(
@@ -49,7 +49,7 @@ extension BridgeCommand {
 }
 
 extension ConnectorStatus {
-    /// A request that an old bridge ignores would take effect at its upgrade, so none is stored.
+    /// Throws if the bridge is too old for requests. It would run them late, after an upgrade.
     func requireRequests() throws {
         guard instance == nil else { return }
         throw Failure(

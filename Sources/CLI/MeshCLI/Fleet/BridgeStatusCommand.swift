@@ -109,7 +109,7 @@ private struct ConnectorRow: Encodable {
             }
         }
         if let blocking = status.blocking, status.state == .retrying {
-            // Only a refusal blames an event. Any other failure may be the target's own.
+            // Suggest skipping the event only if the target rejected it, and is not just failing.
             let isRefused: Bool = status.pausedBy == .connector && !status.isStale(nowMs: nowMs)
             let advice: String = "; if the event itself is at fault, see 'meshctl bridge skip'"
             notes.append("waiting at \(blocking.label)" + (isRefused ? advice : ""))

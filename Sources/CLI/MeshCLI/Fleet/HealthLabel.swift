@@ -4,7 +4,7 @@ import MeshClient
 
 /// The state of a server or a site in the words of the web console.
 struct HealthLabel {
-    /// Causes come before their consequences.
+    /// The label of each health check. The first that fails is shown, so causes precede effects.
     private static let faults: KeyValuePairs<String, String> = [
         "disk": "Disk fault", "identity": "Identity fault", "certificate": "Certificate",
         "clock": "Wrong clock", "version": "Version", "link": "Link fault",

@@ -16,7 +16,7 @@ struct IncidentsCommand: AsyncParsableCommand {
 
         func client() throws -> IncidentClient { IncidentClient(try connection.client()) }
 
-        /// Several sites have the same ID if each discarded writes of one server.
+        /// Returns the incidents with this ID, which several sites may share; all of them for nil.
         func incidents(withID id: String?) async throws -> [IncidentView] {
             let all: [IncidentView] = try await client().list(site: site).incidents
             if let id, !all.contains(where: { $0.id == id }) {

@@ -87,7 +87,7 @@ extension PeerView {
 
     fileprivate var hasTrouble: Bool {
         if let health { return health.state != .ok }
-        // Servers up to version 0.2.0 send no assessment.
+        // Servers up to version 0.2.0 omit `health`.
         return state == .away || state == .suspect || (trouble ?? []).isEmpty == false
             || (state == .alive && behind != 0)
     }

@@ -26,7 +26,7 @@ struct NewServer: ExpressibleByArgument {
     }
 }
 
-/// Checks new shards against the running mesh, and describes their tickets.
+/// Validates new shards of the centre (partitions in the API) and prepares their enrolment tickets.
 struct PartitionPlanner {
     private let client: NodeClient
     private let view: PartitionsView
@@ -85,14 +85,14 @@ struct PartitionPlanner {
         }
     }
 
-    /// A former shard's name would make the new one look older than it is.
+    /// Rejects a name that any site has had. A new shard with it would be mistaken for an old one.
     func requireUnused(_ site: String) async throws {
         var isUsed = site == view.centre
         do { isUsed = try await !client.peers(site: site).peers.isEmpty || isUsed } catch let
             problem
             as Problem where problem.code == ErrorCode.partitionUnavailable.rawValue
         {
-            // Nobody can answer for an uncovered range, and covering it must stay possible.
+            // Skip the check while a range has no shard, or that range could never get one.
             if view.uncovered.isEmpty { throw problem }
         }
         if isUsed { throw Failure("'\(site)' is or was the name of a site; choose a new name") }

@@ -6,15 +6,15 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// Finds the silent hosts that have regained a name because their replacement was revoked.
+/// Refuses to split a shard of the centre while a replaced host could stall the split.
 ///
-/// The connected server may show such a host as left. A new shard takes it for a member of the
-/// old one, and may wait for it to leave.
+/// If a host's replacement is revoked, the old host regains its server name, although it is offline
+/// and may be shown as left. The new shards count it as a member, and may wait for it to leave.
 struct ReinstatedServers {
     let folder: KeyDirectory
     let client: NodeClient
 
-    /// A split needs only a read token, which has no permission to fetch certificates.
+    /// Throws if the site has such a host. Only warns if the token may not fetch certificates.
     func requireNone(in site: String) async throws {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {

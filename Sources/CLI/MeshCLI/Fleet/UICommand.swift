@@ -50,7 +50,7 @@ struct UICommand: AsyncParsableCommand {
         if let token { try await client.revokeToken(token.name) }
     }
 
-    /// The user's own token stays out of the link, because browsers keep a history.
+    /// Opens the console without a token in the link, because browsers keep a history.
     private func open(url: String, _ client: NodeClient) async throws {
         _ = try await client.servers()
         var parts = URLComponents(string: url) ?? URLComponents()

@@ -78,7 +78,6 @@ struct GroupCommand: AsyncParsableCommand {
             try await selection.apply(isMember: true, fleet, keys: folder, client: client)
         }
 
-        /// Why the change looks like a mistake; nil if it does not.
         private func likelyMistake(
             _ fleet: FleetOverview, _ namespaces: [NamespaceView], tickets: [IssuedTicket]
         ) -> String? {

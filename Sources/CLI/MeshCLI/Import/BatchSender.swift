@@ -12,7 +12,7 @@ final class BatchSender {
 
     private let writer: BatchWriter
     private let batchSize: Int
-    /// Identifies the import in idempotency keys, given a site. Nil if it needs none.
+    /// Returns the text from which a site's idempotency keys are derived. Nil if none are needed.
     private let identity: ((String?) -> String)?
     private var batch = RowBatch(site: nil)
     private var inFlight: [(batch: RowBatch, task: Task<BatchOutcome, Never>)] = []
@@ -23,7 +23,6 @@ final class BatchSender {
     private var isAfterGap = true
 
     private(set) var writtenCount = 0
-    /// The first failure of a batch.
     private(set) var failure: Failure?
 
     init(_ writer: BatchWriter, batchSize: Int, identity: ((String?) -> String)?) {

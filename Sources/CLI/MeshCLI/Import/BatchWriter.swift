@@ -7,7 +7,7 @@ import MeshTable
 
 /// Rows that are sent together. They all go to one site.
 struct RowBatch: Sendable {
-    /// A server accepts 960 KiB.
+    /// Leaves a margin below the server's limit of 960 KiB for a batch.
     private static let byteCountMax = 800 << 10
     /// The most that a record adds to its key and value, unless it has many writers.
     private static let overhead = 256
@@ -85,7 +85,7 @@ struct BatchWriter: Sendable {
 
     /// Predicts the refusal of a row that repeats a key, by a log or a grant that only adds keys.
     ///
-    /// A dry run has not stored the earlier row, so the server is shown this one twice.
+    /// A dry run has not stored the earlier row, so this sends the row twice in one batch.
     func refusal(ofRepeated row: ImportRecord, at site: String?, isChanged: Bool) async -> Failure?
     {
         precondition(isDryRun)
@@ -97,7 +97,7 @@ struct BatchWriter: Sendable {
             // An import skips an entry that a log already has.
             return isChanged ? failure(problem, rows: [row]) : nil
         } catch let problem as Problem where problem.status < 500 && !problem.isAddOnlyRefusal {
-            // The row's own batch reports this, unless only the doubling has caused it.
+            // Ignore other errors. If one is real, the row's own batch reports it.
             return nil
         } catch { return failure(error, rows: [row]) }
     }

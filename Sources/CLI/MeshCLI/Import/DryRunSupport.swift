@@ -6,7 +6,6 @@ import MeshReplication
 
 /// Finds out whether a server can check the rows of a dry run.
 enum DryRunSupport {
-    /// Says what a dry run leaves unchecked, and why.
     static func caveat(_ reason: String) -> String {
         "\(reason), so only the file is checked, not the namespace's rules and schema, the grants or the stored keys"
     }
@@ -14,7 +13,7 @@ enum DryRunSupport {
     /// Why the server cannot check writes; nil if it can.
     static func obstacle(at client: NodeClient) async throws -> String? {
         do {
-            // An older server may close the connection on a large body that it has no route for.
+            // Probe with an empty batch: an older server may drop the connection on a large one.
             guard
                 try await retryingWhileBusy({
                     try await BatchDryRun.check(Array("{}".utf8), optionalKey: nil, at: client)

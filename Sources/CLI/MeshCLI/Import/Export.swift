@@ -95,7 +95,7 @@ struct Export: AsyncParsableCommand {
             .map { String($0.description.dropFirst(namespace.count + 1)) }
     }
 
-    /// Records written before a change of audience cannot be listed, so a backup would lack them.
+    /// Warns of records from before a change of audience, which a listing cannot return.
     private func warnOfHiddenRecords(_ client: NodeClient) async {
         guard
             let policies = try? await client.namespaces().namespaces.filter({ $0.name == namespace }

@@ -147,7 +147,7 @@ struct Import: AsyncParsableCommand {
     {
         // Only a log needs idempotency keys: elsewhere, writing a row twice does no harm.
         let fingerprint = merge ?? "log" == "log" ? try source.fingerprint() : nil
-        // A batch holds 1,024 records, and each field is one, as is the object itself.
+        // A batch holds 1,024 records. With `fields`, a row takes one per column plus one more.
         let rowsMax = merge == "fields" ? source.columnCount.map { max(1, 1024 / ($0 + 1)) } : nil
         return BatchSender(
             writer,

@@ -33,7 +33,6 @@ struct ImportSource {
 
     var columnCount: Int? { table?.header.columns.count }
 
-    /// Adds the warnings that depend on all rows that were read.
     func finish() throws { try (records as? TableRecords)?.finish() }
 
     /// A hash of the file. Idempotency keys contain it, so it must not change between versions.

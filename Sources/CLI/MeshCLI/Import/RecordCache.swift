@@ -12,7 +12,7 @@ final class RecordCache: RecordReader {
     }
 
     private static let blockSize: Int = 256 << 10
-    /// The temporary directory may be held in memory.
+    /// Limits the cache, because the temporary directory may be in RAM.
     private static let fileSizeMax: Int = 256 << 20
 
     private var file: SystemFile?

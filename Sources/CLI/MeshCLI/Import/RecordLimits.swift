@@ -10,7 +10,6 @@ struct RecordLimits {
     /// Whether the namespace merges by fields.
     let hasFields: Bool
 
-    /// Names the limit that the value exceeds, if any.
     func violation(by value: ImportRecord.Value) -> String? {
         switch value {
         case .count: nil

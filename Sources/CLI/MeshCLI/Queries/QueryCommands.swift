@@ -43,7 +43,7 @@ struct IndexCommand: AsyncParsableCommand {
             var index = IndexView(namespace: namespace, fields: fields, text: text, parts: parts)
             index.locale = locale
             _ = try await client.defineIndex(index)
-            // A large index is still being built; its queries will carry the warnings.
+            // Ignore a failure: a large index is not built yet, and queries repeat its warnings.
             QueryOutput.report(try? await client.quiet.index(of: namespace).warnings)
         }
     }
@@ -242,7 +242,6 @@ struct SQLCommand: AsyncParsableCommand {
         }
     }
 
-    /// Shows the rows of a statement.
     static func show(_ response: [UInt8], _ output: Output) throws -> ExitCode {
         defer { QueryOutput.report(notesIn: response) }
         guard output.isTable else {

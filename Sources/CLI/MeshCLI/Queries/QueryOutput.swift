@@ -41,7 +41,6 @@ enum QueryOutput {
     }
 }
 
-/// The flags that select CSV.
 struct CSVOptions: ParsableArguments {
     @Flag(help: "Print all rows as CSV. Text that starts like a formula gets a leading apostrophe.")
     var csv = false

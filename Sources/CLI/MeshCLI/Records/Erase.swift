@@ -112,7 +112,7 @@ struct Erase: AsyncParsableCommand {
         )
     }
 
-    /// The sink's type is unknown if its bridge uses another namespace, or the token lacks access.
+    /// Says what may remain in a connector's target; in general terms if its type cannot be read.
     private static func outcome(at sink: ErasureView.Connector, _ client: NodeClient) async
         -> String
     {
@@ -179,7 +179,7 @@ struct Erase: AsyncParsableCommand {
         }
     }
 
-    /// The earlier of the two clocks, so that neither alone can erase future writes.
+    /// Returns the erasure's cutoff: the earlier clock, so that a fast one erases no future writes.
     private static func time(checkedAgainst server: UInt64) throws -> UInt64 {
         let own = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         let skew = max(own, server) - min(own, server)

@@ -6,7 +6,7 @@ import MeshCore
 import MeshReplication
 import MeshTrust
 
-/// Fetches and verifies signed erasures.
+/// Fetches and verifies erasures: signed orders to remove some keys from every server.
 struct ErasureDocuments {
     let partitions: PartitionClients
     let root: RootDocument
@@ -28,8 +28,8 @@ struct ErasureDocuments {
                 // This shard has no erasures.
                 continue
             } catch let problem as Problem where problem.status == 403 {
-                // A refusal is harmless if there are no erasures. Listing them is the last resort,
-                // because it examines every holder of each.
+                // Lacking permission is harmless if there are no erasures. Count them only now,
+                // because that request is slow: it checks every server's progress.
                 guard try await client.erasures().total == 0 else { throw problem }
             }
         }

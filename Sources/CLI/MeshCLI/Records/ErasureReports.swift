@@ -7,7 +7,10 @@ import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// Fetches the centre's reports on erasures, and completes them from the key directory.
+/// Reports which servers have carried out an erasure (an order to remove keys everywhere).
+///
+/// The centre lists only the servers that it knows. This type adds the unseen ones, by comparing
+/// the centre's certificates with the enrolment tickets in the operator's key directory.
 struct ErasureReports {
     private struct Issued {
         let root: RootDocument
@@ -23,7 +26,7 @@ struct ErasureReports {
     /// False if a server that the centre does not know could be missing from the reports.
     private(set) var areTicketsChecked: Bool = false
 
-    /// Warns if the tickets cannot be checked, because a report needs no key directory.
+    /// The key directory is optional, so a failure to check its tickets is only a warning.
     init(_ connection: Connection, keys: KeysOption, isKnownOnly: Bool) async throws {
         client = try connection.client()
         if isKnownOnly { return }
@@ -48,7 +51,7 @@ struct ErasureReports {
 
     /// Notices the unseen servers that have connected or were removed in the meantime.
     ///
-    /// A comparison verifies every certificate, so it may take only a tenth of a poller's time.
+    /// This verifies every certificate, so it is throttled to a tenth of the elapsed time.
     mutating func refresh() async throws {
         let start: ContinuousClock.Instant = .now
         guard let issued, unseen.hasMembers || lacksPartition, start >= nextRefresh else { return }

@@ -8,7 +8,7 @@ import MeshReplication
 
 /// Counts the log entries or tombstones of a namespace that are older than a period.
 struct ExpiryCount {
-    /// It reads the change feeds, oldest first, up to these limits in total.
+    /// The count reads the change feeds, oldest first, and stops at either of these limits.
     private static let recordsMax: Int = 100_000
     private static let bytesMax: Int = 64 << 20
 
@@ -16,7 +16,7 @@ struct ExpiryCount {
     private let policy: NamespacePolicy
     private let cutoffMs: UInt64
     private var bytes: Int = 0
-    /// Several shards hold the scope of the original central site, and any scope in a split.
+    /// Prevents double counting: shards share the centre's own scope, and others during a split.
     private var countedScopes: Set<String> = []
     private(set) var due: Int = 0
     private(set) var examined: Int = 0
@@ -27,7 +27,7 @@ struct ExpiryCount {
         cutoffMs = UInt64(max(0, (Date().timeIntervalSince1970 - Double(period.seconds)) * 1000))
     }
 
-    /// - Returns: the ranges that were left out.
+    /// Counts at every shard of the centre. Returns the ranges of sites that were unreachable.
     mutating func readFleet(_ client: NodeClient) async throws -> [MissingRange] {
         guard policy.audience == .site else {
             try await read(client)

@@ -46,7 +46,7 @@ struct FileCommand: ParsableCommand {
             try Durability.check(written)
         }
 
-        /// A pipe is read into memory, because a request may have to be repeated.
+        /// Uploads the file. A pipe is read into memory first, because the request may be retried.
         private func send(_ options: NodeClient.WriteOptions) async throws -> WriteView {
             let mediaType: String = type ?? FileMediaType.of(path) ?? "application/octet-stream"
             let input =

@@ -68,14 +68,14 @@ extension NamespaceCommand {
             let retirement: [UInt8] = try sign(writers: .nobody)
             try Console.confirm(
                 name, given: confirm, to: delete ? "delete all its records" : "retire it")
-            // A retired namespace refuses deletions too.
+            // A retired namespace refuses deletions too, so make it writable for the moment.
             if let reopening { _ = try await client.define(name, reopening) }
             if delete { try await deleteAllRecords(client) }
             _ = try await client.define(name, retirement)
             Console.report("'\(name)' is retired and no longer accepts writes")
         }
 
-        /// Tombstones do not count. It fails unless every shard responds.
+        /// Whether any site has a live record. Throws unless every shard responds.
         private func hasRecords(_ client: NodeClient) async throws -> Bool {
             for scope in try await NamespaceScopes.all(of: name, client).scopes {
                 let page: RecordsView = try await client.list(name, limit: 1, site: scope.siteName)
@@ -108,7 +108,7 @@ extension NamespaceCommand {
             Console.report("records deleted from '\(name)': \(count)")
         }
 
-        /// Another shard refuses the batch until it has the policy that reopens the namespace.
+        /// Sends a batch, and retries until its shard has received the policy that allows writes.
         private func send(_ batch: BatchRequest, _ client: NodeClient) async throws {
             let deadline: ContinuousClock.Instant = .now + .seconds(10)
             while true {

@@ -5,7 +5,8 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-/// Merges the reports of the shards that respond. The server merges only if all of them do.
+/// Merges the shards' progress reports on erasures (orders to remove keys from every server). The
+/// server normally does this itself, but refuses while a shard of the centre is down.
 struct PartialErasures {
     let partitions: PartitionClients
 

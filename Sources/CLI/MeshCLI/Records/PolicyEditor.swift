@@ -7,7 +7,6 @@ import MeshCrypto
 import MeshReplication
 import MeshTrust
 
-/// The flags that preview or confirm a change of policy.
 struct PolicyConfirmation: ParsableArguments {
     @Flag(help: "Show the new policy and the records at risk, and change nothing.")
     var dryRun: Bool = false
@@ -50,7 +49,8 @@ struct PolicyEditor {
 
     func change(_ old: PolicyDocument, by options: PolicyOptions) async throws {
         let new: PolicySettings = try options.applied(to: old.settings)
-        // A repeated command needs no key directory, and then cannot tell that the key is retired.
+        // Sign an unchanged policy again if its key was retired. Without a key directory, assume
+        // that it was not, so that repeating a command needs no keys.
         let isRetired: Bool = (try? folder().root()).map { !old.isValid(under: $0) } ?? false
         guard new != old.settings || isRetired else {
             return Console.report("'\(name)' already has this policy; nothing was signed")
@@ -77,7 +77,7 @@ struct PolicyEditor {
             throw Failure(
                 "the server's policy of '\(name)' failed verification: \(error); nothing was done")
         }
-        // A retired key may be a thief's, so its policy supplies no option.
+        // A retired key may be stolen, so inherit no option from a policy that it has signed.
         guard old.isValid(under: root) || (try? options.initialSettings()) == new else {
             throw Failure(
                 "the policy of '\(name)' was signed by a retired key, so its options cannot be kept; nothing was done. Give all of --audience, --writers, --merge, --ack and --retain"

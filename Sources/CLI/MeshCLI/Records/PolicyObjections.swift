@@ -5,7 +5,7 @@ import MeshClient
 import MeshCore
 import MeshReplication
 
-/// Predicts why the server would refuse a new audience or merge kind.
+/// Predicts why the server would refuse to change a namespace's audience or merge kind.
 ///
 /// The server reviews only signed policies, and a preview signs nothing. So this repeats the rules
 /// of its `PolicyChange`; the server still decides.
@@ -45,6 +45,7 @@ struct PolicyObjections {
         return objections
     }
 
+    /// Whether the new policy would hide a scope's records, or merge them by different rules.
     private func harms(_ scope: Scope, history: [NamespacePolicy]) -> Bool {
         guard new.has(scope) else { return old.has(scope) }
         let policies: [NamespacePolicy] = old.has(scope) ? [old] : history

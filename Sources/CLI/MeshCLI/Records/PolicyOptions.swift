@@ -10,7 +10,6 @@ struct PolicySettings: Equatable {
     var ack: AckLevel = .local
     var retention: Retention = .forever
 
-    /// The name and value of each option.
     private var options: [(name: String, value: String)] {
         [
             ("audience", policy.audience.name), ("writers", policy.writers.name),

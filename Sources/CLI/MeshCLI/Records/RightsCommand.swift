@@ -4,6 +4,7 @@ import ArgumentParser
 import MeshAPI
 import MeshClient
 
+/// Manages rights: each server's share of a bounded counter, which it may subtract even offline.
 struct RightsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rights",

@@ -5,10 +5,10 @@ import MeshCore
 import MeshSetup
 import MeshTrust
 
-/// The issued tickets for which the centre lacks a valid certificate.
+/// The servers that were issued an enrolment ticket, but have no valid certificate at the centre.
 ///
-/// Such a ticket may be unused. Its server may also have joined at an offline site, or have been
-/// offline since the centre was rebuilt, so an erasure has to count it.
+/// The ticket may be unused, or its server may be running at an offline site. Such a server may
+/// hold data, so the progress report of an erasure must count it as unconfirmed.
 struct UnseenServers {
     /// The certificates at one shard of the centre.
     struct Partition {
@@ -21,7 +21,7 @@ struct UnseenServers {
         let body: Ticket?
         let isFormer: Bool
 
-        /// Any site may have been added to a group since its tickets were issued.
+        /// Always true for a group's scope, because the site may have joined that group since.
         func mayHold(_ scope: Scope) -> Bool {
             if case .group = scope.audience { return true }
             return body?.grants.contains { $0.covers(.read, scope) } ?? true

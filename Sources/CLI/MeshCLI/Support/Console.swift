@@ -9,7 +9,6 @@ import MeshCore
 import MeshProcess
 import Synchronization
 
-/// The options that select a command's output format.
 struct Output: ParsableArguments {
     enum Format: String, ExpressibleByArgument, CaseIterable {
         case table, wide, json, ndjson, name
@@ -84,7 +83,7 @@ enum Console {
         Glibc.exit(1)
     }
 
-    /// The caller has escaped the text, which may contain styles.
+    /// Prints lines that the caller has already escaped, and that may contain ANSI styles.
     fileprivate static func put(lines: [String]) {
         for line in lines { put((line + "\n").utf8) }
     }
@@ -186,7 +185,6 @@ enum Console {
         return seconds < 172_800 ? "\(Int(seconds / 3600))h" : "\(Int(seconds / 86_400))d"
     }
 
-    /// A difference between clocks, with its sign.
     static func offset(_ seconds: Double?) -> String {
         guard let seconds else { return "-" }
         return (seconds < 0 ? "-" : "+") + age(abs(seconds))

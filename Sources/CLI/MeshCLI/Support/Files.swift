@@ -66,12 +66,11 @@ final class OpenFile {
         guard lseek(descriptor, 0, SEEK_SET) == 0 else { throw Failure.system("read", name) }
     }
 
-    /// Makes the entries of a directory durable.
     static func sync(directory: String) throws {
         try OpenFile(open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), name: directory).sync()
     }
 
-    /// An inherited pipe may be non-blocking.
+    /// Waits for the descriptor after `EINTR` or `EAGAIN`, as an inherited pipe may not block.
     private func retry(_ verb: String, when event: CInt) throws {
         guard errno == EINTR || errno == EAGAIN else { throw Failure.system(verb, name) }
         var waiting = pollfd(fd: descriptor, events: Int16(event), revents: 0)

@@ -4,7 +4,7 @@ import MeshClient
 import MeshCore
 import Synchronization
 
-/// Where a namespace has records, for a command that must reach all of them.
+/// Lists a namespace's non-empty scopes (its parts for each site or group), across all shards.
 struct NamespaceScopes {
     let scopes: [Scope]
     /// The live records in those scopes, including tombstones.
@@ -13,7 +13,6 @@ struct NamespaceScopes {
     let gap: String?
     private let entries: [ScopesView.Entry]
 
-    /// The sites among the scopes' audiences, by name.
     var sites: [String] { scopes.compactMap(\.siteName).sorted() }
 
     /// Lists the scopes of all shards, or fails before the command has done anything.
@@ -37,6 +36,7 @@ struct NamespaceScopes {
         } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue && client.partition == nil
         {
+            // An older server lacks that route, so take the scopes from its digests.
             entries = try await client.digest().digests
                 .filter { $0.records > 0 && Scope($0.scope)?.namespace == namespace }
                 .map { ScopesView.Entry(scope: $0.scope, records: $0.records) }
@@ -56,8 +56,8 @@ struct NamespaceScopes {
         return Int(clamping: Console.saturatingSum(included.map { UInt64(clamping: $0.records) }))
     }
 
-    /// Version 0.2.0 does not mark its digests as partial. It marks its conflicts, which need no
-    /// other grant.
+    /// Whether other shards hold part of the namespace. Version 0.2.0 does not flag its digests as
+    /// partial, so this requests the conflicts, which it does flag and the same token may read.
     private static func isDivided(_ namespace: String, at client: NodeClient) async throws -> Bool {
         let mark: Mark = Mark()
         var client: NodeClient = client.quiet

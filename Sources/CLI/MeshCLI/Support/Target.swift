@@ -12,7 +12,6 @@ enum Target {
     case context(name: String, Contexts.Context)
     case development(DevDirectory)
 
-    /// The data directory of the installed server.
     static let installedData: String = "/var/lib/mesh"
 
     /// Chooses the server that a flag names, then `$MESH_URL`, then `$MESH_DATA`, then the default.

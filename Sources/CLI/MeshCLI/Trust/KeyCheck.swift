@@ -5,7 +5,7 @@ import MeshCrypto
 import MeshReplication
 import MeshTrust
 
-/// Compares a key directory with the mesh before a command uses it.
+/// Checks that the operator's copy of the keys is up to date, before a command signs with it.
 struct KeyCheck: Sendable {
     private let use: KeyUse
     private let folder: KeyDirectory
@@ -44,7 +44,7 @@ struct KeyCheck: Sendable {
         do { return try await client.minimalRoot() } catch let problem as Problem
             where use != .rotation
         {
-            // The server itself refuses any other document that a retired key has signed.
+            // Warn only for tickets. The server checks other documents when they are submitted.
             if use == .tickets {
                 Console.report(
                     "! cannot check whether \(folder.path) is outdated: \(problem.detail)")
@@ -53,7 +53,7 @@ struct KeyCheck: Sendable {
         }
     }
 
-    /// A ticket carries the directory's secrets, and its server links only with a recent one.
+    /// Checks the mesh secret that a ticket would carry, since links accept only recent ones.
     private func checkSecret(against served: UInt32) throws {
         let own: UInt32 = try folder.secrets(of: root).newest.epoch
         guard own < served else { return }
@@ -64,7 +64,7 @@ struct KeyCheck: Sendable {
         Console.report("! \(problem)")
     }
 
-    /// Another copy of the directory may have signed the current policy with a faster clock.
+    /// Dates the next policy after the current one, whose signer may have had a faster clock.
     private func followPolicy(of namespace: String) async throws {
         guard let current = try await client.currentPolicy(of: namespace),
             (try? PolicyDocument(decoding: current.encoded, root: root)) != nil,

@@ -25,7 +25,6 @@ struct KeyDirectory {
         get throws { try FileManager.default.names(in: path).isEmpty }
     }
 
-    /// Generates and writes the keys of a new mesh.
     func create(mesh name: String, roots: Int, threshold: UInt8) throws -> RootDocument {
         try Sodium.start()
         try FileManager.default.createDirectory(

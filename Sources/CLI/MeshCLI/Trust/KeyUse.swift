@@ -3,7 +3,7 @@
 import MeshCore
 import MeshTrust
 
-/// What a command does with the key directory. It decides which differences from the mesh matter.
+/// How a command uses the operator's keys, which decides whether an outdated copy may be used.
 enum KeyUse: Equatable {
     /// Verifies documents, or signs with keys that the root document does not name.
     case verification

@@ -38,7 +38,7 @@ struct KeysOption: ParsableArguments {
             let data: String = DataDirectory.folder(of: path)
             return [data, data + "/.."].map(DevDirectory.init).first(where: \.exists)?.keys
         case .context(_, let context): return context.keys
-        // A ticket made beside ./keys is meant for that mesh.
+        // An offline command, such as `ticket create`, prefers ./keys to a development mesh's keys.
         case .development(let mesh): return connection == nil ? nil : mesh.keys
         }
     }

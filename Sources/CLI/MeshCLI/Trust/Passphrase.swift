@@ -30,7 +30,6 @@ enum Passphrase {
         return true
     }
 
-    /// Prompts for a new passphrase.
     static func promptTwice(for subject: String) throws -> [UInt8] {
         let first = try readHidden("passphrase for \(subject): ")
         guard first.count >= PassphraseBox.passphraseBytesMin else {
@@ -93,7 +92,6 @@ enum Passphrase {
         return line
     }
 
-    /// Prompts for a passphrase; nil if standard input is not a terminal.
     static func promptIfTerminal(_ path: String) throws -> [UInt8]? {
         guard isatty(STDIN_FILENO) == 1 else { return nil }
         return try readHidden("passphrase for \(path): ")
@@ -102,7 +100,6 @@ enum Passphrase {
     /// The byte that Ctrl-C sends.
     private static let interrupt: UInt8 = 3
 
-    /// Reads a line with echo turned off.
     private static func readHidden(_ prompt: String) throws -> [UInt8] {
         StandardStream.errors.write(prompt.visible.utf8)
         var original = termios()

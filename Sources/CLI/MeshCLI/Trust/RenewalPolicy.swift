@@ -11,7 +11,7 @@ struct InstalledCertificate {
     var servers: [(name: String, presented: X509Certificate)] = []
 }
 
-/// Decides which certificates to renew. Its times are in seconds since 1970.
+/// Decides which TLS certificates to renew. Its times are in seconds since 1970.
 struct RenewalPolicy {
     enum Decision {
         case keep
@@ -35,7 +35,7 @@ struct RenewalPolicy {
     /// The certificate that the servers will present once the stored renewals have reached them.
     func latest(of original: X509Certificate, at site: TLSCertificatesView.Site) -> X509Certificate
     {
-        // Any server of the site can write these, and a wrong clock can date one in the future.
+        // Skip invalid or postdated renewals: any server of the site can store one.
         site.renewals.compactMap { try? Renewal(decoding: Array($0), of: original).certificate }
             .filter { $0.notBefore <= now }.max { $0.notAfter < $1.notAfter } ?? original
     }
@@ -48,7 +48,8 @@ struct RenewalPolicy {
         let lead: Int64 =
             withinDays.map { Int64($0) * Self.day }
             ?? max((latest.notAfter - latest.notBefore) / 3, Self.leadMin)
-        // A server that presents a postdated renewal replaces it only with another renewal.
+        // Renew early if a server presents a certificate that is not valid yet, because it never
+        // returns to the original by itself.
         let isPostdated: Bool =
             latest == original && installed.servers.contains { $0.presented.notBefore > now }
         guard latest.notAfter - now < lead || isPostdated else { return .keep }

@@ -26,6 +26,7 @@ struct RevocationSigner {
                     "the server's revocation plan has an invalid log: scope '\(log.scope)', writer generation '\(log.life)'"
                 )
             }
+            // Each entry identifies a list of the commit hashes that stay valid below the cutoff.
             let lists = log.lists.compactMap { Hex.decode($0) }
             guard lists.count == log.lists.count, lists.count <= Inventory.listsMax,
                 lists.allSatisfy({ $0.count == Inventory.nameByteCount })

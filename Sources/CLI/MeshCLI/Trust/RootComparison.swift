@@ -4,10 +4,10 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-/// How the root document of a key directory relates to the one that a server reports.
+/// Compares the operator's root document (the versioned list of trusted keys) with a server's.
 enum RootComparison {
     case same
-    /// The server has a later version, which the directory's own root keys lead to.
+    /// The server has a later version, with a valid chain of signatures from the directory's.
     case outdated(RootDocument)
     /// The server has not received the directory's latest version.
     case unsent(serverVersion: UInt32)
@@ -35,7 +35,7 @@ enum RootComparison {
         }
     }
 
-    /// Accepts a document without its retained signatures, which a new server does not have yet.
+    /// Decodes and verifies the server's document. A new server may not have its allowlist yet.
     private static func verified(_ view: RootView, mesh: MeshID) -> RootDocument? {
         var reader: WireReader = WireReader(Hex.decode(view.document) ?? [])
         guard let chain = try? reader.long("root document", limit: RootDocument.chainBytesMax),

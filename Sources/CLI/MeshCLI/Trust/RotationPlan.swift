@@ -29,7 +29,6 @@ struct RotationPlan {
 
     let role: KeysCommand.Rotate.Role
     let root: RootDocument
-    /// The tickets that the key directory has recorded.
     let issued: [IssuedTicket]
     /// Whether to keep every valid certificate that the server reports (`--all`).
     let keepsAll: Bool
@@ -54,7 +53,6 @@ struct RotationPlan {
         exclusionsByPrefix = Dictionary(grouping: exclusions) { $0.prefix(8) }
     }
 
-    /// What is wrong with `--include` or `--exclude`, if anything.
     var usageError: String? {
         if role != .enrol, !inclusions.isEmpty { return "--include applies only to 'rotate enrol'" }
         let unknown = exclusions.subtracting(matchedExclusions)
@@ -129,7 +127,7 @@ struct RotationPlan {
         try classifyTickets(unused, included: included, approvals: ApprovalLog(folder: folder))
     }
 
-    /// A server that has joined at an offline site is known only by its ticket.
+    /// Keeps or drops the tickets that look unused. A server at an offline site may be using one.
     private mutating func classifyTickets(
         _ unused: [EnrolmentEntry], included: Set<String>, approvals log: ApprovalLog
     ) throws {
@@ -165,9 +163,9 @@ struct RotationPlan {
         }
     }
 
-    /// Superseded policies count too: one with a retention period keeps the purge lists in force,
-    /// and the latest valid one applies again if its successor is excluded. `/v1/namespaces` omits
-    /// those that differ only in their options, so this reads the records.
+    /// Keeps all valid policies, even superseded ones: those still authorise earlier retention
+    /// purges, and apply again if their successor is excluded. This reads the raw records, because
+    /// `/v1/namespaces` omits policies that differ only in their options.
     private mutating func collectPolicies(_ client: NodeClient) async throws {
         var after: String?
         repeat {

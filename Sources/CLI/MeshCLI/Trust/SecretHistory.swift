@@ -24,7 +24,6 @@ struct SecretHistory {
         "\(path) is outdated: its mesh secret is at epoch \(epoch), and the server's at \(served) (run: meshctl keys refresh)"
     }
 
-    /// Decodes and verifies a file of changes.
     static func changes(in bytes: [UInt8], root: RootDocument) throws -> [SecretDocument] {
         var reader: WireReader = WireReader(bytes)
         var changes: [SecretDocument] = []
@@ -42,7 +41,7 @@ struct SecretHistory {
             .filter { $0 > secrets.first.epoch && secrets[$0] == nil }.sorted()
     }
 
-    /// Throws unless a valid signature proves an epoch above the directory's.
+    /// Requires signed proof if the server reports a later epoch than the directory has.
     ///
     /// Servers accept no gap, so they would refuse every secret that follows a false epoch.
     func verify(served: UInt32, by file: ServerSecrets?) throws {

@@ -5,7 +5,7 @@ import MeshIdentity
 import MeshSetup
 import MeshTrust
 
-/// The signed secret changes in the connected server's data directory. No route reveals them.
+/// Reads the rotations of the mesh's pre-shared key from a local server's disk. No API serves them.
 struct ServerSecrets {
     let path: String
 

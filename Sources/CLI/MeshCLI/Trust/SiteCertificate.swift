@@ -79,7 +79,8 @@ struct SiteCommand: AsyncParsableCommand {
             )
         }
 
-        /// The targets of the servers' SRV records. A certificate can also be issued offline.
+        /// The host names that the site's servers announce by DNS-SD; none if no server is
+        /// reachable.
         private func announcedHosts() async -> [String] {
             let peers = (try? await connection.client().peers(site: site).peers) ?? []
             if peers.isEmpty {
@@ -154,13 +155,12 @@ struct TLSAuthority {
         try folder.writeSecret(key, "tls.key")
     }
 
-    /// Opens the private key of an existing authority.
     static func key(in folder: KeyDirectory) throws -> [UInt8] {
         try encryptPlainKey(in: folder)
         return try folder.readSecret("tls.key")
     }
 
-    /// Earlier versions left the key in plain text. A script without the passphrase still works.
+    /// Encrypts a key that an earlier version left in plain text, or warns if it has no passphrase.
     private static func encryptPlainKey(in folder: KeyDirectory) throws {
         guard !PassphraseBox.isEncrypted(try folder.read("tls.key")),
             let other = try folder.encryptedKeyName()
@@ -181,7 +181,6 @@ struct TLSAuthority {
     /// The subject of a site's certificates, within the 64 characters that X.509 allows.
     static func commonName(of site: String) -> String { String("Servers of \(site)".prefix(64)) }
 
-    /// Writes a certificate and its key.
     func issue(to file: String, for site: String, _ names: [SubjectAltName], days: Int) throws {
         let key = try Self.newKey()
         let path = "\(file).key"

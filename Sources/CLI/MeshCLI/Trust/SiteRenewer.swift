@@ -4,7 +4,7 @@ import FoundationEssentials
 import MeshClient
 import MeshX509
 
-/// Carries out a `RenewalPolicy` site by site, and collects the results.
+/// Renews each site's TLS certificates as a `RenewalPolicy` decides, and collects the results.
 struct SiteRenewer {
     static let header: [String] = ["SITE", "STATE", "EXPIRES", "SERVERS", "WAITING"]
 

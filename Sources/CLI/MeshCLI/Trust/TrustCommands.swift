@@ -118,7 +118,8 @@ struct Revoke: AsyncParsableCommand {
             isNew ? "\(name) is revoked" : "\(name) was already revoked with the same cutoff")
     }
 
-    /// A cutoff needs the node ID, which only the certificate has.
+    /// Cancels the ticket of a server that the centre has not seen. Its writes cannot be discarded,
+    /// because that needs the node ID from its certificate.
     private func cancel(_ tickets: [IssuedTicket], in folder: KeyDirectory, at client: NodeClient)
         async throws
     {

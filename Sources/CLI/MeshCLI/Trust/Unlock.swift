@@ -3,7 +3,6 @@
 import ArgumentParser
 import MeshClient
 
-/// Gives a locked server its storage key, over a link or by a one-time code.
 struct Unlock: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "unlock", abstract: "Give a locked, encrypted server its escrowed key.",
@@ -81,7 +80,7 @@ struct Unlock: AsyncParsableCommand {
         }
     }
 
-    /// It only warns, because the centre notices a power cut late.
+    /// Warns if the server seems to be up. That is no error, as a power cut is noticed late.
     private func warnIfRunning(_ server: String, at client: NodeClient) async {
         let peers: [PeerView]
         do { peers = try await client.quiet.peers().peers } catch {

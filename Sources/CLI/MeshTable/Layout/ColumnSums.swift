@@ -8,6 +8,7 @@ struct ColumnSums {
     /// A value parsed with a decimal point, and with a decimal comma.
     private typealias Readings = SIMD2<Double>
 
+    /// The sums up to the last subtotal row. `section` has the sums of the rows after it.
     private var earlier: [Readings]
     private var section: [Readings]
     private var isAlwaysFilled: [Bool]
@@ -56,6 +57,7 @@ struct ColumnSums {
     /// runs on every cell.
     private static func value(_ cell: Bytes) -> Readings {
         guard cell.count <= 32 else { return .zero }
+        // `point` and `comma` are the divisors that apply if that character is the decimal mark.
         var (digits, sign, point, comma) = (0.0, 1.0, 0.0, 0.0)
         for byte in cell {
             switch byte {

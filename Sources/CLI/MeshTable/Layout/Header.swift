@@ -54,7 +54,6 @@ package struct Header {
 
     static func names(in row: Row) -> [String] { (0..<row.count).map { row[$0].trimmed.string } }
 
-    /// Lists names for a message.
     package static func list(_ names: [String]) -> String {
         let shown = names.filter { !$0.isEmpty }.map { $0.prefix(60) }
         return shown.prefix(40).joined(separator: ", ") + (shown.count > 40 ? ", …" : "")

@@ -44,7 +44,7 @@ struct RowClassifier {
         sums = ColumnSums(width: header.row.count)
     }
 
-    /// Takes every row below the header, in order.
+    /// Decides whether to read or skip a row. Call it for every row below the header, in order.
     ///
     /// - Throws: at a second header that puts the columns in another order.
     mutating func classify(_ row: Row) throws(TableError) -> Verdict {

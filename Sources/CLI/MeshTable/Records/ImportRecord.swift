@@ -39,7 +39,6 @@ package protocol RecordReader: AnyObject {
     func next() throws -> ImportRecord?
 }
 
-/// How rows are converted to records.
 package struct RecordOptions {
     /// The columns whose values, joined with `/`, form the key.
     package var key: [String]

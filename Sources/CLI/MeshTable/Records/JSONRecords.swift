@@ -13,7 +13,7 @@ package final class JSONRecords: RecordReader {
     private let objects: JSONObjectReader
     private let options: RecordOptions
     private let warnings: Warnings
-    /// The latest exported log entry that shares its key, and how many have had that key.
+    /// Counts consecutive exported log entries with the same key, which an export marks as `twin`.
     private var lastDuplicate = (scope: "", key: [UInt8](), count: 0)
 
     package init(_ text: @escaping ByteStream, options: RecordOptions, warnings: Warnings) {
@@ -91,7 +91,7 @@ package final class JSONRecords: RecordReader {
             throw TableError("the key field '\(field)' is an object or array", line: object.line)
         }
         let text = value[...].string
-        // Stored keys depend on these spellings.
+        // Booleans and numbers must keep these spellings, or a new import would create other keys.
         if let flag = Bool(text) { return flag ? "1" : "0" }
         return value.dropFirst().allSatisfy(\.isDigit) ? text : Double(text)?.description ?? text
     }

@@ -10,6 +10,7 @@ package final class TableRecords: RecordReader {
 
     private let options: RecordOptions
     private let warnings: Warnings
+    /// Each column's cell index in a row. `keys`, `counter` and `declared` refer to columns.
     private let indexes: [Int]
     private let keys: [Int]
     private let counter: Int?
@@ -76,6 +77,7 @@ package final class TableRecords: RecordReader {
         if key[...].trimmed.count < key.count {
             warnings.add("a key starts or ends with a space", line: row.line)
         }
+        // In UTF-8, 0xCC starts the combining accents U+0300 to U+033F.
         if key.contains(0xcc) {
             warnings.add(
                 "a key has a combining accent; it differs from the same text with a composed letter",
@@ -114,7 +116,7 @@ package final class TableRecords: RecordReader {
 
     private func inferTypes(of table: Table, counter used: CounterColumns?) throws {
         let all = try table.rows(counter: used, warnings: Warnings())
-        // The second pass reports a bad row, after the rows before it.
+        // Stop quietly at a bad row. The second pass reports it, after returning the earlier rows.
         while (try? all.read(into: &row)) == true { profile() }
         try decideTypes()
     }

@@ -7,7 +7,7 @@ package struct CellFormat {
     /// The note for a cell with text, if the format adds to it, as `"SKU-"@` does.
     package let textNote: CellNote?
 
-    /// One of the formats that a workbook need not define.
+    /// Creates a predefined format from its ID in the standard. Only dates and times matter here.
     package init(builtIn id: Int) {
         switch id {
         case 14...17, 22, 27...31, 34...36, 50...58, 71...74, 77, 81: self.init(code: "yyyy-mm-dd")

@@ -2,8 +2,8 @@
 
 /// Decides whether the results that were saved with a sheet's formulas can be trusted.
 ///
-/// A library that cannot calculate saves no result or 0, and asks the next reader to calculate.
-/// Its caller may supply real results, so 0 counts as a placeholder only if there is no other.
+/// Libraries that write xlsx cannot evaluate formulas. They flag the sheet for calculation, and
+/// save 0 or nothing unless given a result. So zeros are placeholders if no result is non-zero.
 package struct FormulaTrust {
     /// Whether the workbook or the sheet says that it has yet to be calculated.
     package var needsCalculation: Bool

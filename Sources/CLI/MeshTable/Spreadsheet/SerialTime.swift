@@ -40,6 +40,7 @@ struct SerialTime {
         // The 1900 system has no day 0, and its day 60 is 29 February 1900, which did not exist.
         guard milliseconds >= 0, uses1904 || days != 60 else { return nil }
         if days == 0, !uses1904 { return Self.clock(rest) }
+        // The day number of 1 January 1970 in each date system.
         let epoch = uses1904 ? 24_107 : days < 60 ? 25_568 : 25_569
         guard let date = CalendarDate(daysSince1970: days - epoch) else { return nil }
         return date.iso + (rest == 0 ? "" : "T" + Self.clock(rest))

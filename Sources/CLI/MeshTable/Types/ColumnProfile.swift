@@ -71,8 +71,8 @@ struct ColumnProfile {
 
     subscript(ambiguity: Ambiguity) -> Tally { ambiguities[ambiguity.rawValue] }
 
-    /// Placeholders differ by language and program, so they are recognised by being few or
-    /// repeated. Beside numbers or dates, `no` is one too.
+    /// The number of cells that seem to mean "no value". Such words vary by language, so the first
+    /// few distinct texts count, and so do booleans such as `no`.
     private var placeholders: Int { placeholderCells + booleans }
 
     /// Whether `count` cells are at least half of the column, not counting its placeholders.
@@ -133,7 +133,7 @@ struct ColumnProfile {
         guard let number = point ?? comma else { return false }
         numbers += 1
         if CalendarDate(serial: cell) != nil { serialDays.add(cell, line: line) }
-        // The notation of a native number is the spreadsheet's, so only its length says anything.
+        // A spreadsheet's numeric cell has no notation, so only its length can suggest a code.
         if let ambiguity = number.ambiguity, !isNative || ambiguity == .code {
             ambiguities[ambiguity.rawValue].add(cell, line: line)
         }

@@ -37,7 +37,6 @@ package enum ColumnType: Equatable, CustomStringConvertible {
     ]
     private static let falseWords = ["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar"]
 
-    /// Reads a boolean in any case.
     package static func boolean(_ cell: Bytes) -> Bool? {
         if trueWords.contains(where: cell.matches) { return true }
         return falseWords.contains(where: cell.matches) ? false : nil

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The order of a date's parts.
 package enum DateOrder: String, CaseIterable, Sendable {
     case ymd, dmy, mdy
 
@@ -29,7 +28,8 @@ struct CalendarDate: Equatable {
         (self.year, self.month, self.day) = (year, month, day)
     }
 
-    /// Counts in 400-year cycles of years that start in March, so that a leap day comes last.
+    /// Counts in 400-year cycles (146,097 days) from 1 March of year 0, which is 719,468 days
+    /// before 1970. Starting each year in March puts the leap day last.
     init?(daysSince1970 days: Int) {
         guard (-719_162...2_932_896).contains(days) else { return nil }
         let (cycle, dayOfCycle) = (days + 719_468).quotientAndRemainder(dividingBy: 146_097)

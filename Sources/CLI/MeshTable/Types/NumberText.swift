@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The character between a number's integer part and its fraction.
 package enum DecimalMark: String, CaseIterable, Sendable {
     case point = "."
     case comma = ","
@@ -55,7 +54,7 @@ struct NumberText {
             return !isFormatted && fraction.count == 2 && fraction.last == 0x30 ? .version : nil
         }
         if !exponent.isEmpty { return .exponent }
-        // The shortest IPv4 address that reads as a number has ten digits.
+        // Long numbers may be phone numbers (7 digits), IPv4 addresses (10) or barcodes (12).
         if whole.count >= (hasPlus ? 7 : groupSeparator == "." ? 10 : 12) {
             return groupSeparator == nil ? .code : .separatedCode
         }

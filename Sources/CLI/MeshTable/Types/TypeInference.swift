@@ -5,7 +5,6 @@
 /// A column is converted only if every cell fits one type, in one notation, with no unresolved
 /// `Ambiguity`. A near miss stays text, with a warning that names the flag to override this.
 struct TypeInference {
-    /// A type, and what the user should know about it.
     struct Verdict {
         var type = ColumnType.text
         var warning: String?
