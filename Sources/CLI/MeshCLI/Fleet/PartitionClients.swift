@@ -22,7 +22,7 @@ struct PartitionClients {
     init(_ client: NodeClient) async throws {
         try await self.init(allowingGaps: client)
         if let range = uncovered.first?.range {
-            throw Failure("no shard covers the sites in \(range) (run: meshctl partition list)")
+            throw Failure("no partition covers the sites in \(range) (run: meshctl partition list)")
         }
     }
 
