@@ -21,7 +21,7 @@ package struct Engine {
     /// A seed is reported as down after this many failed dials in a row.
     package static let seedFailuresMax: Int = 3
 
-    // Who is there, and how to reach them.
+    // Members, links and topology.
     package private(set) var membership: Membership
     private var links: LinkTable
     private var keepAlive: KeepAlive
@@ -642,21 +642,17 @@ package struct Engine {
 // MARK: State for operators and checks
 
 extension Engine {
-    /// What was dropped, refused or late.
     package var counters: EngineCounters { out.counters }
     /// The logs that cannot be stored further at present.
     package var pausedLogs: PausedLogs { replicator.receiver.pausedLogs }
-    /// The latest report of each server.
     package var reports: ReportTable { reportGossip.table }
     /// Every address that was ever scheduled for dialling.
     package var addresses: [DialPlan.Target] { dialler.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
-    /// The partitions of the centre, as far as this server knows them.
     package var partitions: PartitionMap { centres.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }
-    /// The pairs of nodes that joined with one ticket.
     package var reusedTickets: [TicketReuse] { roster.reusedTickets }
     /// How many servers hold this server's encryption key; nil if its records are not encrypted.
     package var keyHolders: (count: Int, isWithCentre: Bool)? { escrow.holders }
@@ -689,7 +685,6 @@ extension Engine {
         roster.names.successor(of: certificate)
     }
 
-    /// The servers that wait for an operator's approval.
     package func unapprovedServers(_ now: Instant) -> [UnapprovedServer] {
         enrolment.approvals.waiting(now)
     }
@@ -697,7 +692,7 @@ extension Engine {
     /// The servers that want a key which only an operator may release.
     package func lockedServers(_ now: Instant) -> [LockedServer] { escrow.lockedServers(now: now) }
 
-    /// Whether another process runs with this node's key.
+    /// Whether another process runs with this node's key, for example from a cloned disk.
     package func hasDuplicate(_ now: Instant) -> Bool { selfCheck.hasDuplicate(now: now) }
 
     /// This host's clock and what peers say of it; nil before the first tick.

@@ -5,17 +5,13 @@ package import MeshReplication
 
 /// The events that the engine counts, mostly dropped, refused or late messages.
 ///
-/// The raw values are released metric names, so some cases keep older words:
-///
-/// - `want` is an acknowledgement request, and `holding` is the acknowledgement.
-/// - `deposit` is a storage key sent for escrow, which is later requested (`keyWanted`) and
-///   released (`keyHanded`).
-/// - `promise` is a Plumtree announcement, and `losers` are the losing commits of forks.
-/// - `told` and `rumours` refer to gossip, `held` means paused, and `unasked` means unsolicited.
+/// The raw values are metric names. `OverLimit` means that a queue or quota was full.
 package enum EngineEvent: String, CaseIterable, Sendable {
+    /// A write timed out before enough replicas had acknowledged it. `ackMet` is the opposite.
     case ackLate = "ack_late"
     case ackMet = "ack_met"
     case ackOverLimit = "ack_over_limit"
+    /// A commit's author was still unknown after the peer had sent that author's certificate.
     case certificateInVain = "certificate_in_vain"
     case certificateOverLimit = "certificate_over_limit"
     case beaconPortRefused = "beacon_port_refused"
@@ -26,13 +22,21 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case commitsMalformed = "commits_malformed"
     case commitsOverCredit = "commits_over_credit"
     case commitsPushed = "commits_pushed"
+    /// A peer's request to keep its storage key in escrow was refused.
     case depositRefused = "deposit_refused"
+    /// A peer confirmed the escrow of a key that this server does not use.
     case depositUnasked = "deposit_unasked"
+    /// A replica's acknowledgement had an invalid signature.
     case holdingForged = "holding_forged"
+    /// An acknowledgement named a different commit than this server has.
     case holdingOther = "holding_other"
+    /// An acknowledgement arrived that nobody was waiting for.
     case holdingUnasked = "holding_unasked"
+    /// An acknowledgement was signed by an unknown or revoked server.
     case holdingUnknown = "holding_unknown"
+    /// An escrowed storage key was returned to its owner.
     case keyHanded = "key_handed"
+    /// An escrowed key was requested from outside the LAN, without an operator's permission.
     case keyWantedFromAfar = "key_wanted_from_afar"
     case keyWantedOverLimit = "key_wanted_over_limit"
     case linkClosed = "link_closed"
@@ -40,13 +44,19 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case linkGrafted = "link_grafted"
     case linkNotApproved = "link_not_approved"
     case linkOverLimit = "link_over_limit"
+    /// A site was redirected to other central servers.
     case linkReferred = "link_referred"
     case linkRevoked = "link_revoked"
     case linkTicketUsed = "link_ticket_used"
+    /// A log was paused because its next commit lacks a dependency.
     case logWaits = "log_waits"
+    /// The table of each log's highest seen sequence number was full.
     case logsHeardOverLimit = "logs_heard_over_limit"
+    /// The table of paused logs was full.
     case logsHeldOverLimit = "logs_held_over_limit"
+    /// One author had too many commits that lost a fork, so one was not forwarded.
     case losersOverLimit = "losers_over_limit"
+    /// A gossiped address was outside the networks that may be dialled.
     case toldOutside = "told_outside_networks"
     case memberAway = "member_away"
     case memberRevoked = "member_revoked"
@@ -54,6 +64,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case messageMalformed = "message_malformed"
     case messageUnknown = "message_unknown"
     case pongUnasked = "pong_unasked"
+    /// A peer had announced too many commits that had not arrived yet.
     case promiseOverLimit = "promise_over_limit"
     case pruneRefused = "prune_refused"
     case pushOverLimit = "push_over_limit"
@@ -71,17 +82,20 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case streamNotGranted = "stream_not_granted"
     case streamOverLimit = "stream_over_limit"
     case syncFailed = "sync_failed"
+    /// Anti-entropy rounds ended without bringing both ends in sync.
     case syncFruitless = "sync_fruitless"
     case syncLate = "sync_late"
     case syncRefused = "sync_refused"
     case syncUnanswered = "sync_unanswered"
     case ticketUsedTwice = "ticket_used_twice"
+    /// Too many servers were waiting for an operator's approval.
     case waitingOverLimit = "waiting_over_limit"
+    /// A peer had too many open requests for acknowledgements.
     case wantOverLimit = "want_over_limit"
+    /// A request for an acknowledgement was not permitted, or could not be relayed.
     case wantRefused = "want_refused"
 }
 
-/// The engine's event counts, for metrics.
 package struct EngineCounters: Sendable, Equatable {
     private var events = Counters<EngineEvent>()
     private var refusals = Counters<Refusal>()

@@ -53,14 +53,14 @@ package enum Input: Sendable {
     /// This node's own commits are durable.
     case committed([CommitsMessage])
     case revoked([Revocation])
-    /// The state merges all signed changes of groups and seeds.
+    /// An operator has changed groups or seeds. The state includes all such changes.
     case fleet(FleetState)
     case known([KnownNode])
     /// The store keeps commits of these nodes that have lost a fork.
     case hasLosingCommits(of: [NodeID])
     /// The centre had confirmed this much of the site's logs before the start.
     case restoredDelivery([StoredDelivery])
-    /// The records are encrypted with this key, which peers must hold in escrow.
+    /// The local records are encrypted with this key, which peers must keep in escrow.
     case encrypted(under: StorageCipher)
 
     // MARK: Responses of the store
@@ -75,7 +75,7 @@ package enum Input: Sendable {
     /// The certificates are in order of age, the newest last.
     case certificatesFound(LinkID, [[UInt8]])
     case revocationVerified(LinkID, isValid: Bool)
-    /// The link is nil if this node itself has asked, and the run is nil if it is unknown.
+    /// The link is nil if this node itself has asked, and the range is nil if it is unknown.
     case commitFound(LinkID?, LogName, StoredRange?)
     case storeCounted(StoreCounts)
     /// A peer's request for counter rights was granted, or there were none to give.
@@ -95,7 +95,7 @@ package enum Input: Sendable {
     case rightsChanged(RightsDirectory.Update)
     /// Begins the handover of counter rights before a shutdown. The response is `readyToStop`.
     case stopping
-    /// The response is `fenceRoundEnded`.
+    /// Asks the neighbours never to apply a refused request. The response is `fenceRoundEnded`.
     case fence(FenceRound)
     /// A waiting write, or a request for rights, may have timed out.
     case writeTimerFired
@@ -223,7 +223,7 @@ package enum Effect: Sendable {
     case transfer(LinkID, RightsRequest)
     /// The store's directory of the holders of rights has to change before the next effect.
     case rightsChanged(RightsDirectory.Update)
-    /// The store takes the fence of a neighbour's round. The response is `fenceDecided`.
+    /// The store saves a promise never to apply a request. The response is `fenceDecided`.
     case storeFence(LinkID, UInt64, RequestFence)
     case store(StoreRequest)
     /// Timestamps have to be this far behind the system clock.
@@ -250,9 +250,7 @@ package enum Effect: Sendable {
     case readyToStop
     /// Gives away or accepts shares of counter rights. This repeats until it is done.
     case moveShares([ShareMove])
-    /// The response to `handOver`.
     case handedOver(HandOver)
-    /// A line for the operator's log.
     case note(Notice, LinkID?)
 }
 
@@ -276,7 +274,6 @@ package enum Notice: Sendable, CustomStringConvertible {
     /// This server was revoked, for a reason that the operator gave.
     case revoked(String)
     case ticketUsedTwice(TicketReuse)
-    /// A server has connected that an operator has yet to approve.
     case waitsForApproval(Certificate)
     /// An escrowed storage key was returned to its owner.
     case keyReleased(Certificate)

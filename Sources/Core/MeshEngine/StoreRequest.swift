@@ -3,7 +3,7 @@
 package import MeshCore
 package import MeshReplication
 
-/// Work that blocks on the disk. Where a case names an `Input`, the host responds with that.
+/// Disk work that the engine asks of its host. A name after a colon is the `Input` that responds.
 package enum StoreRequest: Sendable {
     /// Takes an anti-entropy session one turn further, or begins it without a turn: `compared`.
     case compare(LinkID, SyncSession, SyncTurn?)
@@ -15,11 +15,11 @@ package enum StoreRequest: Sendable {
     case findCertificates(LinkID, NodeID)
     /// Verifies a peer's revocation, and saves it if it is valid: `revocationVerified`.
     case verifyRevocation(LinkID, [UInt8])
-    /// The next start dials the node there.
+    /// Saves a node's address, to be dialled after a restart.
     case saveAddress(NodeID, Address)
     /// Saves the signed presence with which a node has left; nil if it is back.
     case saveDeparture(NodeID, [UInt8]?)
-    /// Lets a server whose counter rights were released use what is left of them.
+    /// Gives a returned server back its unspent counter rights, which an operator had reassigned.
     case endRightsRelease(NodeID)
     /// Saves a peer's storage key: `keyEscrowed`.
     case escrowKey(LinkID, NodeID, Bytes32)
@@ -29,8 +29,8 @@ package enum StoreRequest: Sendable {
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords
-    /// Rewrites the live records whose signatures no linked server has any more. It leaves those of
-    /// which the unreachable servers of these sites may know more.
+    /// Signs again the live records whose corrupt signatures no linked server can repair. It skips
+    /// the given sites, where an unreachable server may have an intact or newer copy.
     case rewriteUnproven(exceptOf: Set<String>)
     /// Saves the peers' latest reports, and how far the centre has confirmed each log.
     case saveReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])

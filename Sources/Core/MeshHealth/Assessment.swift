@@ -21,13 +21,12 @@ package struct Assessment: Sendable {
         remote = PeerRules(facts: facts, shared: shared)
     }
 
-    /// The assessment of this server.
     package var own: ServerHealth { local.health }
 
     /// The assessment of any server. One that is no member any more has no issues.
     package func health(of server: ServerFacts) -> ServerHealth {
         let health: ServerHealth = findings(about: server)
-        // A linked neighbour would lend this server its path to the centre, if it had one.
+        // A linked neighbour shares this server's outage, or it would relay to the centre.
         guard server.isMember, server.isLinked, facts.isNeighbour(server), !server.isCentral,
             let partition = local.partition(isStrict: false, of: server.name)
         else { return health }
@@ -67,7 +66,7 @@ package struct Assessment: Sendable {
     /// The issues of connectors, by site. They concern a site, and none of its servers.
     package var connectorIssues: [String: [HealthIssue]] { facts.connectorIssues() }
 
-    /// An incident belongs to its site too, because it outlasts the server that caused it.
+    /// The issues of whole sites: those of connectors, and incidents, which outlast their server.
     private var sharedIssues: [String: [HealthIssue]] {
         facts.incidents.merging(connectorIssues, uniquingKeysWith: +)
     }

@@ -5,7 +5,7 @@ package import MeshContent
 /// The state of one server in a content channel (a series of file releases that roll out in
 /// stages), compared with the release that it should serve.
 package struct ChannelHealth: Sendable {
-    /// Raw values are part of the API. `Documentation/Reference/Issues.md` explains them.
+    /// Raw values are part of the API. `held` waits for a rollout stage or for download hours.
     package enum State: String, Sendable {
         case current, scheduled, updating, held, unknown, behind, failed
 
@@ -23,14 +23,14 @@ package struct ChannelHealth: Sendable {
     /// What the server last reported; nil if it never has.
     package let status: ChannelProgress?
 
-    /// The same, for a server whose list of releases may be outdated.
+    /// A copy in which a settled state is `unknown`, for a server that may have missed a release.
     var unconfirmed: ChannelHealth {
         ChannelHealth(
             channel: channel, state: state.isSettled ? .unknown : state, intended: intended,
             pending: pending, status: status)
     }
 
-    /// The same, for a server whose wait has outlasted its deadline.
+    /// A copy in which a download is `behind`, for a server that has missed its download hours.
     var overdue: ChannelHealth {
         ChannelHealth(
             channel: channel, state: status?.phase == .fetching ? .behind : state,

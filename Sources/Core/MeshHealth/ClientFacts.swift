@@ -2,7 +2,8 @@
 
 internal import MeshCore
 
-/// What the clients of this server experience, or will after its next start.
+/// Finds the health issues that affect this server's clients: refused or slow requests, expiring
+/// tokens, a broken URL, a crash loop, and settings that would fail at the next start.
 package struct ClientFacts: Sendable {
     package var requests: RequestWatch = RequestWatch()
     /// The valid tokens that expire.
@@ -18,7 +19,7 @@ package struct ClientFacts: Sendable {
     /// Where the settings on disk are wrong.
     package var settingsError: String?
 
-    /// This many starts enclose the three crashes that make a loop.
+    /// A crash loop is three crashes in a row, and therefore four starts.
     package static let startsNeeded: Int = 4
     private static let crashLoopSeconds: UInt32 = 6 * 3600
     private static let lifetimeMin: Duration = .seconds(7 * 86_400)
@@ -50,7 +51,7 @@ package struct ClientFacts: Sendable {
     private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
         guard starts.count >= Self.startsNeeded else { return nil }
         let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]
-        // A gap includes the time that the server was down, so the shorter one limits the wait.
+        // A gap includes downtime, so the issue lasts at most four times the shorter gap.
         let gap: UInt32 = starts[starts.count - 1] &- starts[starts.count - 2]
         guard span <= Self.crashLoopSeconds, gap <= span,
             now.nanoseconds / 1_000_000_000 < min(span, 4 * min(gap, span &- gap))
@@ -60,7 +61,7 @@ package struct ClientFacts: Sendable {
         return HealthIssue(.restarting, server, with: [.seconds: .count(span)])
     }
 
-    /// Only a use within the warning period counts, so a timely rotation raises nothing.
+    /// Warns of the first token to expire, of those used within their warning period.
     private func expiry(at server: String, now: Instant) -> HealthIssue? {
         let due = tokens.filter { name, lifetime, remaining in
             guard lifetime >= Self.lifetimeMin, let used: Instant = requests.tokens[name] else {

@@ -11,7 +11,7 @@ package struct ConnectorFacts: Sendable {
 
     /// `SITE/BRIDGE/CONNECTOR`.
     package let name: String
-    /// The namespace that holds the record.
+    /// The namespace in which the connector writes its status record.
     package let namespace: String
     /// The problems that `meshctl bridge status` shows.
     package var problems: [HealthIssue.Code] = []

@@ -31,7 +31,7 @@ package struct ContentWatch: Sendable {
 
     /// A server that gets no closer to a release for this long is behind.
     private static let stallLimit = Duration.seconds(60)
-    /// A stored release waits for the site's own clock, and time zones span 26 hours.
+    /// How long a downloaded release may await its local activation time. Time zones span 26 h.
     private static let readyLimit = Duration.seconds(26 * 3600)
     /// A status names this setting while the server may not download.
     static let hoursSetting = "content.hours"
@@ -155,7 +155,6 @@ package struct ContentWatch: Sendable {
 
 /// The input of the content rules.
 package struct ContentFacts: Sendable {
-    /// The channels and their history.
     package var watch = ContentWatch()
     /// The servers whose content status reaches this one.
     package var members: [NodeID: RolloutMember] = [:]

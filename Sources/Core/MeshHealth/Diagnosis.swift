@@ -7,7 +7,8 @@ internal import MeshMembership
 
 /// Finds the first cause that keeps a server, a scope or an address from being in sync.
 ///
-/// It selects from the assessment, and adds the reasons that only matter to the one subject.
+/// It picks the most relevant issue from the `Assessment`, and adds causes that concern only the
+/// given subject, such as a failed dial. The result is `inSync` if nothing is wrong.
 package struct Diagnosis {
     private let assessment: Assessment
     private var facts: HealthFacts { assessment.facts }

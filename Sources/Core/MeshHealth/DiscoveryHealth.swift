@@ -30,7 +30,6 @@ package struct DiscoveryFacts: Sendable {
     package var missingInterfaces: [String] = []
     /// Hosts whose beacons or connections were rejected.
     package var rejected: [(host: String, cause: String, reason: String, count: UInt64)] = []
-    /// Every address that is dialled.
     package var addresses: [AddressFacts] = []
 
     package init() {}

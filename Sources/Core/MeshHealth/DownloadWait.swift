@@ -7,7 +7,7 @@ package import MeshContent
 /// This is persisted, because a server that is off every night never runs long enough to notice
 /// that it misses the window.
 package struct DownloadWait: Codable, Equatable, Sendable {
-    /// The hours recur daily, and a change of the clocks lengthens a day.
+    /// A wait is overdue after a day, plus a margin for a daylight saving change.
     private static let limitSeconds: UInt64 = 26 * 3600
 
     /// The release that was active when the wait began.
@@ -27,6 +27,5 @@ package struct DownloadWait: Codable, Equatable, Sendable {
         return DownloadWait(active: active, since: now)
     }
 
-    /// Whether the server has missed the hours.
     package func isOverdue(now: UInt64) -> Bool { now - min(now, since) >= Self.limitSeconds }
 }

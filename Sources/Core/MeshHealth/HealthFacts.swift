@@ -5,7 +5,6 @@ package import MeshDiscovery
 package import MeshEngine
 package import MeshMembership
 
-/// What is known about one server of the mesh.
 package struct ServerFacts: Sendable {
     /// How this server reaches it.
     package enum Path: Hashable, Sendable {
@@ -32,7 +31,6 @@ package struct ServerFacts: Sendable {
     package var runsAfterReplacement = false
     /// Why its release could not link here recently, as a sentence that names the server.
     package var incompatibility: String?
-    /// The reason that its revocation gives.
     package var revocationReason: String?
     /// Whether it was revoked in the last weeks, other than by closing its site.
     package var wasRevokedRecently = false
@@ -60,17 +58,13 @@ extension ObservedServer {
 package struct AddressFacts: Sendable {
     /// `host:port`.
     package let address: String
-    /// How it became known.
     package let source: DialPlan.Source
     /// The server that was last met there.
     package var node: NodeID?
-    /// The name of that server.
     package var nodeName: String?
-    /// How often it was dialled.
     package var dials = 0
     /// Consecutive failed dials.
     package var failures = 0
-    /// Why the last dial failed.
     package var lastFailure: DialFailure?
 
     package init(_ address: String, source: DialPlan.Source) {
@@ -80,7 +74,6 @@ package struct AddressFacts: Sendable {
 
 /// The input of the health rules: one server's view of itself and of the mesh at one moment.
 package struct HealthFacts: Sendable {
-    /// This server.
     package var own: ServerFacts
     /// The moment, on this host's monotonic clock.
     package var now = Instant(nanoseconds: 0)
@@ -89,27 +82,23 @@ package struct HealthFacts: Sendable {
     package var content = ContentFacts()
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
-    /// What this server's clients experience.
     package var clients: ClientFacts = ClientFacts()
     /// The open incidents, by site.
     package var incidents: [String: [HealthIssue]] = [:]
-    /// Every other known server.
     package var peers: [ServerFacts] = []
     package var centre = CentreReach.unknown
-    /// Every address that is dialled.
     package var addresses: [AddressFacts] = []
     /// This site's records that the centre has not confirmed; nil if they cannot be known.
     package var unsent: [Scope: PendingRecords]?
     /// Records that other servers report and this one lacks.
     package var missing: [Scope: PendingRecords] = [:]
-    /// Whether counter rights of this site cannot be used.
+    /// Whether some of this site's rights to decrement bounded counters cannot be used.
     package var hasStrandedRights: Bool = false
     /// Why `/readyz` fails, and since when it has.
     package var notReady: (reason: String, since: Instant)?
 
     /// The data directory.
     package var directory = ""
-    /// Whether the last write failed for lack of space.
     package var isDiskFull = false
     /// Corrupt records that a peer may still supply.
     package var corruptRecords = 0
@@ -119,18 +108,15 @@ package struct HealthFacts: Sendable {
     package var notesFailure: String?
     /// The standbys of a store in a database server.
     package var standbys: (running: Int, expected: Int)?
-    /// The last backup of this server.
     package var backup: BackupStatus?
     /// How far this host's clock is ahead of its peers', if beyond the tolerance.
     package var clockError: Duration?
 
     /// This server's fingerprint, while it awaits approval.
     package var unapprovedFingerprint: String?
-    /// Servers that asked here for approval.
     package var unapproved: [(name: String, address: String)] = []
     /// How many neighbours hold this server's storage key, while no central server does.
     package var keyHoldersWithoutCentre: Int?
-    /// Pairs of servers that joined with one ticket.
     package var reusedTickets: [(name: String, first: NodeID, second: NodeID)] = []
     /// Whether a server with a newer ticket has taken this one's place.
     package var isReplaced = false

@@ -13,13 +13,16 @@ package struct HealthIssue: Hashable, Sendable {
         case centreUnreachable = "centre_unreachable"
         case noPeers = "no_peers"
         case seedSilent = "seed_silent"
+        /// The server is unreachable, has just stopped responding, or has sent no recent report.
         case away, suspect, silent
         case syncPending = "sync_pending"
         case linkBlocked = "link_blocked"
         case neighbourUnreachable = "neighbour_unreachable"
         case notReady = "not_ready"
         case issuesOmitted = "issues_omitted"
+        /// The site's last server was revoked.
         case siteVacant = "site_vacant"
+        /// Some of the site's rights to decrement bounded counters cannot be used.
         case stockStranded = "stock_stranded"
         case incident
         // Clients.
@@ -40,6 +43,7 @@ package struct HealthIssue: Hashable, Sendable {
         case noDescriptors = "no_descriptors"
         case damaged
         case databaseRebuilt = "database_rebuilt"
+        /// The file of local, unreplicated state is corrupt. `damaged` means corrupt records.
         case notesCorrupt = "notes_corrupt"
         case expiryFailed = "expiry_failed"
         case fileMissing = "file_missing"
@@ -49,8 +53,10 @@ package struct HealthIssue: Hashable, Sendable {
         case certificateExpiring = "certificate_expiring"
         case certificateExpired = "certificate_expired"
         case versionIncompatible = "version_incompatible"
+        /// A server has reported a code that this release does not know.
         case unknownTrouble = "unknown_trouble"
         // Identity.
+        /// A `locked` server lacks its storage key, and a `copied` one has a running clone.
         case revoked, locked, replaced, copied, forked
         case approvalPending = "approval_pending"
         case keyNotEscrowed = "key_not_escrowed"
@@ -92,17 +98,14 @@ package struct HealthIssue: Hashable, Sendable {
         case percent, token
     }
 
-    /// The value of a parameter.
     package enum Value: Hashable, Sendable {
         case text(String)
         case number(Int64)
 
-        /// A count, saturating.
         package static func count(_ value: some BinaryInteger) -> Value {
             .number(Int64(clamping: value))
         }
 
-        /// Whole seconds.
         package static func seconds(_ value: Duration) -> Value {
             .number(value.components.seconds)
         }
@@ -114,7 +117,6 @@ package struct HealthIssue: Hashable, Sendable {
     package let code: Code
     /// What it is about. A server is named `SITE/NAME`.
     package let subject: String
-    /// The details that are known.
     package var parameters: [Parameter: Value]
 
     /// Creates an issue; parameters that are nil are left out.
@@ -128,12 +130,10 @@ package struct HealthIssue: Hashable, Sendable {
             code, subject, with: [.count: .count(records.count), .seconds: .seconds(records.age)])
     }
 
-    /// A text parameter.
     package func text(_ name: Parameter) -> String? {
         if case .text(let text) = parameters[name] { text } else { nil }
     }
 
-    /// A numeric parameter.
     package func number(_ name: Parameter) -> Int64? {
         if case .number(let number) = parameters[name] { number } else { nil }
     }

@@ -11,6 +11,7 @@ extension ReportedIssue {
     init(_ issue: HealthIssue, subject: String = "") {
         var writer: WireWriter = WireWriter()
         for (name, value) in issue.parameters.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+            // A parameter is its name, a type tag (0 for a number, 1 for text) and its value.
             writer.short(name.rawValue.utf8)
             switch value {
             case .number(let number):
@@ -53,7 +54,7 @@ extension ReportedIssue {
 }
 
 extension ObservedServer {
-    /// What its fresh report says about its own health.
+    /// The issues that the server reports about itself; empty if its report is stale.
     var ownIssues: [HealthIssue] {
         freshIssues.filter(\.subject.isEmpty).map { $0.decoded(from: self) }
     }

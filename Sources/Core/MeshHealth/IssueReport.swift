@@ -6,7 +6,8 @@ package import MeshMembership
 
 /// Selects the findings that a server puts into its report, so that the centre shows them too.
 package enum IssueReport {
-    /// The arrival of a report disproves the first three. The receiver derives the others.
+    /// These are never sent. A delivered report disproves the first three, and its receiver derives
+    /// the others itself.
     static let implied: Set<HealthIssue.Code> = [
         .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
     ]
@@ -14,7 +15,7 @@ package enum IssueReport {
     private static let usualAtStart: Set<HealthIssue.Code> = [
         .neighbourUnreachable, .keyNotEscrowed,
     ]
-    /// This much of the report is kept free for `issuesOmitted`.
+    /// This many bytes of the report are kept free for `issuesOmitted`.
     private static let reserve: Int = 40
 
     /// Only first-hand findings are included, so servers cannot keep each other's issues alive.

@@ -104,7 +104,7 @@ struct LocalRules: Sendable {
             .map { shared.issue(for: $0, of: status) }
     }
 
-    /// The waits that have outlasted their deadlines.
+    /// Reports unusable counter rights, and a long failure of `/readyz` that no fault explains.
     private var waits: [HealthIssue] {
         var issues: [HealthIssue] =
             facts.hasStrandedRights ? [HealthIssue(.stockStranded, name)] : []

@@ -7,7 +7,7 @@ internal import MeshMembership
 
 /// Assesses another server, from its report and from what links and probes show.
 struct PeerRules: Sendable {
-    /// Some records are always in transit.
+    /// A lag of up to this many records is no issue, because some are always in transit.
     private static let lagTolerance: UInt64 = 100
     private static let clockTolerance = Duration.seconds(120)
     /// A locked server, which needs its storage key from a peer, requests it every ten seconds.
@@ -72,7 +72,7 @@ struct PeerRules: Sendable {
         if status.state == .alive, status.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
-        // A content status can overtake the report.
+        // Drop reported issues of channels that are current, as their status may be newer.
         let served: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(own.filter { !served.contains($0.text(.channel)) })
         let isProven = status.state == .alive && status.isReportFresh
@@ -103,7 +103,7 @@ struct PeerRules: Sendable {
         return status
     }
 
-    /// A server that has stopped asking and has reported since got its key from a neighbour.
+    /// Reports requests for a storage key, unless the server has stopped asking and runs again.
     private func locks(of server: ServerFacts) -> [HealthIssue] {
         server.keyRequests.filter { request in
             request.age <= Self.keyRequestGap
@@ -135,7 +135,7 @@ struct PeerRules: Sendable {
         return issues.filter(\.code.stopsWrites) + issues.filter { !$0.code.stopsWrites }
     }
 
-    /// What is missing from the evidence that a responding server has this one's records.
+    /// The issue of a responding server that lags, has no fresh report, or has an unknown lag.
     private func progress(of server: ServerFacts) -> HealthIssue? {
         let status = server.status
         if let lag = status.lag, lag.count > Self.lagTolerance,

@@ -15,7 +15,6 @@ package struct RequestWatch: Sendable {
 
     /// The time that one tally covers.
     package static let interval: Duration = .seconds(5)
-    /// A response that takes this long is slow.
     package static let slowResponse: Duration = .milliseconds(2500)
     private static let samplesNeeded: Int = 6
     private static let percentNeeded: Int = 10
@@ -29,7 +28,6 @@ package struct RequestWatch: Sendable {
 
     package init() {}
 
-    /// Adds the tally that ends now.
     package mutating func add(_ tally: RequestTally, at now: Instant) {
         let limit: Int = RequestTally.entriesMax
         hosts = hosts.filter { now.since($1) < Self.memory }
@@ -68,6 +66,7 @@ package struct RequestWatch: Sendable {
     func issues(of server: String, canTokensWrite: Bool) -> [HealthIssue] {
         var issues: [HealthIssue] = []
         func rank(_ fault: RequestTally.Fault) -> (String, Int, String) {
+            // A tilde sorts after every name.
             (fault.cause ?? "~", fault.flow.isWrite ? 0 : 1, fault.flow.token ?? "~")
         }
         for (fault, samples) in episodes.sorted(by: { rank($0.key) < rank($1.key) }) {
@@ -100,8 +99,8 @@ package struct RequestWatch: Sendable {
     /// Unauthenticated hosts count as the site's own clients if they keep trying and outnumber the
     /// hosts with a token.
     ///
-    /// One host is not enough even at an idle server, because the others may use a neighbour,
-    /// unless its token was revoked and no other is left.
+    /// A single host never counts, because the real clients may be using a neighbour. The exception
+    /// is a host with a revoked token, when the site has no token left that can write.
     private func areClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
         let attempts: [String: [String]] = Dictionary(grouping: samples.flatMap(\.failures.hosts)) {
             $0

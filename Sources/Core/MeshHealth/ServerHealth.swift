@@ -12,14 +12,12 @@ package enum HealthCheck: String, CaseIterable, Sendable {
 package enum HealthState: String, Sendable {
     case ok, unknown, issues
 
-    /// The state that these findings amount to.
     init(_ findings: some Collection<HealthIssue>) {
         let isCertain = findings.contains { $0.code.kind != .uncertainty }
         self = findings.isEmpty ? .ok : isCertain ? .issues : .unknown
     }
 }
 
-/// The assessment of one server.
 package struct ServerHealth: Sendable {
     /// Its state, its lag and its last report, corrected by what the rules have found.
     package let status: ObservedServer
@@ -73,7 +71,6 @@ extension HealthIssue.Code {
         }
     }
 
-    /// Whether the server cannot store records.
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 
     /// The check that fails; nil for clients, connectors, discovery and the results of a diagnosis.

@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 
-/// Findings that depend on several servers, and the rules that apply alike to every server.
+/// The health rules that apply both to this server and to its peers. They index what servers report
+/// about each other, and turn the codes in a report into issues.
 struct SharedEvidence: Sendable {
     /// For each server that accepts no connection, a neighbour that has tried.
     private var blocked: [ShortID: String] = [:]

@@ -51,7 +51,6 @@ package struct SiteHealth: Sendable {
         issues = all
     }
 
-    /// How many of its servers respond.
     package var alive: Int { servers.count { $0.state == .alive } }
 
     /// The versions that its servers report, each once.

@@ -94,17 +94,14 @@ package struct Member: Sendable {
 
 /// Work that `Membership` asks its owner to do.
 package enum MembershipEffect: Sendable {
-    /// Send an encrypted datagram.
     case datagram(address: Address, [UInt8])
     /// Ping a member on its link.
     case ping(NodeID)
     /// Send rumours to a member on its link.
     case gossip(NodeID, [Rumour])
-    /// A member's state has changed.
     case changed(NodeID, Member.State)
     /// Request the certificate of an unknown node from the linked member that mentioned it.
     case wantCertificate(NodeID, from: NodeID)
-    /// A peer has advertised an address for a member.
     case advertised(NodeID, address: Address)
     /// Dial a suspect that cannot be probed by datagram. Report a failure with `dialFailed`.
     case dial(NodeID)

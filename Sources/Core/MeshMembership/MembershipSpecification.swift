@@ -8,12 +8,10 @@ package enum MembershipSpecification {
     package static let datagramBytesMax = 1200
     /// The unencrypted header has the version, the key ID and the counter.
     package static let headerByteCount = 17
-    /// The size of the authentication tag.
     package static let tagByteCount = 16
     package static let payloadBytesMax = datagramBytesMax - headerByteCount - tagByteCount
     /// The maximum number of gossip items in a datagram or message. A longer list is refused.
     package static let rumoursMax = 64
-    /// The size limit of an address in gossip.
     package static let addressBytesMax = 64
     /// The number of hash rings in the `Overlay` of a large site.
     package static let rings = 4
@@ -48,7 +46,6 @@ package struct MembershipTuning: Sendable {
     package var relayTrust = Duration.seconds(10)
     /// How long the member then has to supply a new proof.
     package var proofTimeout = Duration.seconds(3)
-    /// The timeout of a dial to a suspect.
     package var dialTimeout = Duration.seconds(10)
     /// The worst local health score. Probe timeouts are multiplied by one plus the score.
     package var healthMax = 8

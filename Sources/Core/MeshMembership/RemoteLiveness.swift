@@ -6,10 +6,9 @@ internal import MeshCrypto
 /// Decides whether members of other sites are reachable, without probing them.
 ///
 /// First-hand evidence is a link to the member, or a linked *reporter* of another site that has
-/// forwarded its presence. This node shares that evidence with its own site in signed vouches, and
-/// relies on the vouches of its neighbours.
+/// forwarded the member's presence (its signed liveness statement). The servers of a site share
+/// their evidence in *vouches*: signed statements that they can or cannot reach the member.
 struct RemoteLiveness: Sendable {
-    /// The result of weighing the evidence for one member.
     struct Verdict {
         var vouchers: [NodeID]
         var isDoubtful: Bool
@@ -21,7 +20,6 @@ struct RemoteLiveness: Sendable {
         var isNewlyReachable: Bool = false
     }
 
-    /// What became of a received vouch.
     enum Reception: Equatable {
         case accepted
         /// An earlier process of this node signed it, under a version that this one has not passed.

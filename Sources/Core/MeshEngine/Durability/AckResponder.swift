@@ -9,7 +9,8 @@ internal import MeshTrust
 /// Acknowledges to peers what is durable on this server's disk. As a gateway it also relays its
 /// neighbours' requests to the centre, and the centre's acknowledgements back.
 ///
-/// A server that drains acknowledges nothing, because its handover does not cover later records.
+/// A draining server is about to leave the mesh. It acknowledges nothing, because records that
+/// arrive now may not be handed over to another server.
 struct AckResponder {
     private static let runsMax: Int = 1024
 

@@ -11,7 +11,7 @@ internal import MeshTrust
 /// It sends an `AckRequest`, to which the peer's `AckResponder` responds with a signed
 /// `ReplicaAck`. `AckTracker` decides when a write has reached its durability level.
 struct Acknowledger {
-    /// A later deadline needs no timer yet, because a tick of the engine comes first.
+    /// Only a deadline this close gets a timer. For a later one, the engine's tick comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
 
     private var writes: AckTracker

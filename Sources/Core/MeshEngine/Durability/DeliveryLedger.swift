@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshMembership
 
-/// One log of this site as the previous process left it.
+/// How much of one log the centre had confirmed, as saved before this server's last restart.
 package struct StoredDelivery: Sendable {
     let log: LogName
     let confirmed: UInt64
@@ -72,7 +72,7 @@ struct DeliveryLedger {
         unsaved.remove(stored.log)
     }
 
-    /// This server now holds `log` up to `frontier`.
+    /// Records that this server now stores `log` up to `frontier`.
     mutating func extend(_ log: LogName, to frontier: UInt64, now: Instant) {
         if let index = unsent.index(forKey: log), let newest = unsent.values[index].last {
             guard frontier > newest.last else { return }
@@ -101,7 +101,7 @@ struct DeliveryLedger {
         runs.append(Run(last: frontier, since: now))
     }
 
-    /// The centre holds `log` up to `through`. Records that are not here yet are not confirmed.
+    /// Marks `log` as stored at the centre up to `through`, but not beyond its local end.
     ///
     /// - Returns: whether this confirmed any record.
     mutating func confirm(_ log: LogName, through: UInt64) -> Bool {
@@ -123,7 +123,6 @@ struct DeliveryLedger {
         unsent[log] = frontier > confirmed[log] ?? 0 ? remaining : nil
     }
 
-    /// Stops waiting for the records of some authors.
     mutating func abandon(where isAbandoned: (NodeID) -> Bool) {
         for log in unsent.keys.filter({ isAbandoned($0.author.node) }) { unsent[log] = nil }
     }

@@ -55,7 +55,7 @@ struct DeliveryTracker {
     /// Saving costs four disk syncs. It can be rare while the centre is reachable, because the
     /// centre repeats the confirmations that a crash loses.
     private static let saveInterval: Duration = .seconds(300)
-    /// When a record has waited this long, the centre may be unreachable after a crash too.
+    /// Confirmations are saved at once if a record waits this long, as the centre may be down.
     private static let stallTime: Duration = .seconds(4)
 
     private(set) var ledger: DeliveryLedger = DeliveryLedger()
@@ -64,7 +64,7 @@ struct DeliveryTracker {
     /// The ends of the unconfirmed logs when the current rounds with a central server began.
     private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
 
-    /// False at the centre, and behind a gateway of wire version 1, which passes on none.
+    /// Whether the centre's confirmations reach this server. A version 1 gateway relays none.
     static func receivesConfirmations(
         links: LinkTable, gateway: NodeID, reports: ReportTable
     ) -> Bool {
@@ -74,7 +74,7 @@ struct DeliveryTracker {
         return reports.all[gateway].map { $0.report.content.wireVersion != nil } ?? true
     }
 
-    /// A neighbour is asked at the next tick, because it knows what a crash here has forgotten.
+    /// Polls a new neighbour at the next tick, to recover confirmations that a crash here lost.
     mutating func add(_ link: Link) { if link.isSameSite { polling.expedite() } }
 
     mutating func remove(_ id: LinkID) { frontiersAtRound[id] = nil }
@@ -192,7 +192,7 @@ struct DeliveryTracker {
         return advanced
     }
 
-    /// If this round or a later one ends in sync, the centre holds what is here at its start.
+    /// Notes the logs' ends as an anti-entropy round begins. Being in sync later confirms them.
     mutating func roundBegan(on link: Link, own: Certificate) {
         guard link.isCentral, frontiersAtRound[link.id] == nil else { return }
         frontiersAtRound[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }

@@ -14,7 +14,7 @@ package enum CentreReach: Hashable, Sendable {
     /// Every central server is unreachable; this one was heard last.
     case unreachable(NodeID)
 
-    /// Whether some address leads to the centre, so that a dead seed does no harm.
+    /// Whether some route to the centre exists, even if it is in doubt.
     package var hasPath: Bool {
         switch self {
         case .reachable, .doubtful: true
@@ -22,7 +22,7 @@ package enum CentreReach: Hashable, Sendable {
         }
     }
 
-    /// Whether a dead seed does harm. The only central server needs none once others link to it.
+    /// Whether an unreachable seed address is a fault. It is not at a sole centre that has links.
     package func needsSeed(isCentral: Bool, isLinked: Bool) -> Bool {
         !hasPath && !(self == .unknown && isCentral && isLinked)
     }

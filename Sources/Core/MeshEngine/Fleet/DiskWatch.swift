@@ -35,7 +35,6 @@ package struct DiskWatch: Sendable {
         /// Whether the store refuses writes for lack of space.
         package var isFull: Bool = false
 
-        /// Describes an idle database.
         package init() {}
     }
 
@@ -48,7 +47,7 @@ package struct DiskWatch: Sendable {
     static let probeInterval: Duration = .seconds(1)
     static let idleSyncInterval: Duration = .seconds(30)
     static let maxTickGap: Duration = .milliseconds(500)
-    /// A nearly full disk accepts some writes and refuses others, which is one episode.
+    /// A disk counts as full for this long after a refusal, so that the state does not flap.
     static let fullHoldTime: Duration = .seconds(3)
 
     /// Whether the disk refused a write and accepts them again. Only a new process may write then,
@@ -70,10 +69,9 @@ package struct DiskWatch: Sendable {
     /// The times of the latest syncs, as long as each was slow.
     private var slowSyncs: [Duration] = []
 
-    /// Starts with a disk that is assumed to work.
     package init() {}
 
-    /// The verdict. A disk without inodes is full, but works.
+    /// A disk that has run out of inodes counts as working, because it is only full.
     package var condition: DiskCondition {
         stalledSince != nil ? .stalled : refusal == .refused ? .readOnly : .working
     }

@@ -62,7 +62,7 @@ package struct ObservedServer: Sendable {
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
         let isStuck = healthCodes.contains { $0 == .behind || $0.stopsWrites }
-        // The centre's reports do not count the scopes of sites.
+        // A centre's report omits site scopes, so our unconfirmed records bound its lag from below.
         let isWaiting: Bool =
             state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
         let minimum: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
@@ -72,7 +72,7 @@ package struct ObservedServer: Sendable {
         if peer != nil, isStuck || (isFresh && syncState?.behind == nil),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
-            // It may have refused what the link counts as sent, or no round has counted all.
+            // Prefer its report: it may have refused what we sent, or our own count is incomplete.
             lag = withUndelivered(reported)
         } else if let peer {
             let pending: UInt64 = max(

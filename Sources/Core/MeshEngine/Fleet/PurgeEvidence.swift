@@ -9,7 +9,8 @@ extension PurgeEvidence {
     /// How recently a site must have proved that it holds the same as this server.
     private static let agreementAgeMax: Duration = .seconds(600)
 
-    /// Gathers what this server knows of its clock and its peers, for deciding what to purge.
+    /// Gathers what decides whether old records may be purged (removed for good): whether the clock
+    /// is trustworthy, which servers are too old to purge, and which are in sync.
     init(
         clock: HostClock, links: LinkTable, keepAlive: KeepAlive, progress: PeerProgress,
         membership: Membership, reports: ReportTable, at now: Instant

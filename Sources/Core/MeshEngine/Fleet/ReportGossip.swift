@@ -101,7 +101,8 @@ struct ReportGossip {
         }
     }
 
-    /// An undecodable report may be of a later version, so it does not close the link.
+    /// Verifies, stores and floods a report. One that cannot be decoded may be of a later version,
+    /// so it does not close the link.
     ///
     /// - Parameter age: in milliseconds.
     mutating func receive(

@@ -5,9 +5,9 @@ internal import MeshMembership
 
 /// Decides which peers are sent the reports of other servers.
 ///
-/// A site needs only the reports of its own partition, and partitions send theirs to each other
-/// directly. Any other path for a central server's report is a *relay*. A site gets relayed reports
-/// while one of its servers does not decline them, which is always true of an older release.
+/// The centre may be sharded into partitions. A site needs only its own partition's reports, and
+/// partitions exchange theirs directly. Any other path for a central server's report is a *relay*.
+/// A site gets relayed reports unless all its servers decline them, which older releases never do.
 struct ReportRouting {
     /// The members whose latest report does not decline the relay, by site.
     private var requesters: [String: Set<NodeID>] = [:]
@@ -40,7 +40,7 @@ struct ReportRouting {
         requesters[site]?.remove(node)
     }
 
-    /// A request expires with its report, so a server that is switched off costs its site nothing.
+    /// Whether a server of the site asks for the relay in a report that is still fresh.
     func wantsRelay(_ site: String, table: ReportTable, now: Instant) -> Bool {
         requesters[site]?.contains { table.all[$0]?.isFresh(now: now) == true } ?? false
     }

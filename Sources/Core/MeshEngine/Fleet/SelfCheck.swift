@@ -6,7 +6,8 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Works out the content of this server's own report: its record counts and its health issues.
+/// Works out the content of the health report that this server gossips: its record counts, and
+/// issues such as a failing disk, a wrong clock or a lag behind other servers.
 struct SelfCheck {
     /// A disk is low when less than one part in this many is free.
     private static let lowDiskDivisor: UInt64 = 20
@@ -42,7 +43,6 @@ struct SelfCheck {
     /// User records that neighbours or the centre report and this server lacks, by scope.
     var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isBuiltIn } }
 
-    /// Whether another process runs with this node's key.
     func hasDuplicate(now: Instant) -> Bool {
         lastDuplicateBeacon.map { now.since($0) < Self.duplicateMemory } ?? false
     }

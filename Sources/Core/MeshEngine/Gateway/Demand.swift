@@ -10,7 +10,7 @@ enum Demand: Hashable, Comparable, CustomStringConvertible {
     case upload(LogName)
     /// Records arrive that other servers report.
     case download(Scope)
-    /// The files of a release arrive.
+    /// The files of a content release (a published set of files) arrive.
     case release(Digest)
     /// A signed report of the centre arrives. Without one, missing records would go unnoticed.
     case centreReport

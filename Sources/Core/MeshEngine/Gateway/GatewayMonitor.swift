@@ -4,10 +4,11 @@ internal import MeshCore
 
 /// Decides whether a server may rely on its gateway, from evidence that data flows through it.
 ///
-/// A stall starts a trial, in which the server dials the centre itself. If that gets the data
-/// moving, the gateway is at fault and is bypassed until it has proven itself. If not, the fault
-/// is elsewhere, and the second link goes again. A stall on the server's own link starts a search
-/// among the other central servers. `MembershipProtocol` has the rules.
+/// The gateway is the neighbour that carries the site's WAN traffic. If a `Demand` (data that this
+/// server awaits) stalls, the server dials the centre itself as a *trial*. If the data then moves,
+/// the gateway is bypassed until it recovers. Otherwise the extra link is closed. A stall on the
+/// server's own link starts a *search*, which dials other central servers. The article
+/// `MembershipProtocol` has the rules.
 struct GatewayMonitor {
     struct Observation {
         /// The neighbour that this server relies on; nil if it relies on none.
@@ -48,9 +49,9 @@ struct GatewayMonitor {
     /// A longer gap between steps means that this process did not run, which is not the gateway's
     /// fault.
     private static let gapMax: Duration = .seconds(5)
-    /// The gateway's progress notices do not reach a server without a link to it.
+    /// Multiplies the timeouts of a server that has no direct link for the gateway's notices.
     private static let indirectFactor: Int = 6
-    /// The other central servers accept a site once they have noticed their neighbour's fault.
+    /// A search lasts this long, so that other central servers have time to notice the fault.
     private static let searchPeriod: Duration = .seconds(90)
 
     private var detector: StallDetector = StallDetector()
@@ -68,7 +69,6 @@ struct GatewayMonitor {
     /// Whether this server also dials the central servers that it has no link to.
     var isSearching: Bool { searchEnd != nil }
 
-    /// Whether a trial or a bypass is under way.
     var isActive: Bool { trial != nil || !bypassed.isEmpty }
 
     func isDue(now: Instant) -> Bool { lastStep.map { now.since($0) >= Self.interval } ?? true }
@@ -106,8 +106,8 @@ struct GatewayMonitor {
         if let trial, isCancelled(trial.gateway) { self.trial = nil }
     }
 
-    /// A sick central server may receive the same records again and again, so a busy link is no
-    /// excuse here. A demand that no central server meets is muted, which bounds the dials.
+    /// Starts or ends a search. A busy link does not excuse the stall, since a faulty centre may
+    /// fetch the same records repeatedly. A failed search mutes its demands, to bound the dials.
     private mutating func search(isPossible: Bool, now: Instant) {
         let stalled: Set<Demand> =
             isPossible ? detector.stalled(excusingSaturation: false, now: now) : []

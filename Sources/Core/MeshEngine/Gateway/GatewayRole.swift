@@ -120,7 +120,7 @@ struct GatewayRole {
         /// Nil if no confirmations can reach this server.
         let ledger: DeliveryLedger?
 
-        /// This scans the ledger.
+        /// Lists what this server is waiting for. The cost grows with the ledger.
         func demands(now: Instant) -> Set<Demand> {
             var demands = Set<Demand>(lag.missing.keys.map(Demand.download))
             if reports.areStale(centres, now: now) { demands.insert(.centreReport) }
@@ -173,7 +173,7 @@ struct GatewayRole {
         membership.bypass(Set(monitor.bypassed.keys))
     }
 
-    /// An idle site has no other demand that would make it leave a server with a failed disk.
+    /// Whether all linked central servers announce a fault. An idle site has no other sign of it.
     private static func areLinkedCentresBroken(_ links: LinkTable, _ membership: Membership) -> Bool
     {
         links.unordered.filter(\.isCentral).allSatisfy {
@@ -214,8 +214,8 @@ struct GatewayRole {
 
     // MARK: This server's uplink
 
-    /// If a central server is or may be known, only a link to one counts. Another site on the same
-    /// LAN does not carry this site's records.
+    /// Whether this server has a link that carries its site's records. If a central server is
+    /// known, or may be behind a seed, only a link to the centre counts.
     private static func hasUplink(
         _ links: LinkTable, _ membership: Membership, plan: DialPlan
     ) -> Bool {

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// Finds the demands that have stopped making progress. It knows nothing of causes.
+/// Finds the demands (data that this server awaits from the WAN) that have stopped progressing.
 struct StallDetector {
     /// A saturated link excuses a demand for this long, in which 64 kbit/s carry two messages of
     /// the largest size.

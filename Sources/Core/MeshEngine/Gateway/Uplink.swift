@@ -30,7 +30,6 @@ struct Uplink {
 
     mutating func storeFailed(now: Instant) { storeHoldDown.failed(now: now) }
 
-    /// A peer's message has entered the store's queue.
     mutating func ingestSubmitted() { submitted += 1 }
 
     mutating func ingestCompleted() { completed += 1 }

@@ -14,7 +14,7 @@ struct Dialler {
         var reliesOnGateway: Bool = false
         /// Whether the uplink has stalled, so that further central servers are tried.
         var isSearching: Bool = false
-        /// The central servers whose seeds are dialled in the hope of reaching another.
+        /// The central servers to get away from. Their seed address may also lead to another one.
         var bypassed: Set<NodeID> = []
         var isAllowed: (Member) -> Bool = { _ in true }
     }
@@ -61,7 +61,7 @@ struct Dialler {
             return membership.isNeighbour(node) || (site == nil && hasFewLinks) ? .wanted : .later
         }
         for address in due {
-            // A link to another site moves to a new seed, whose predecessor may soon be shut down.
+            // A newly announced seed may replace an existing WAN link, whose address may go away.
             let avoided: Set<NodeID> =
                 seeds.candidates.contains(address)
                 ? linked.filter { membership.site(of: $0) == home } : linked
@@ -102,7 +102,6 @@ struct Dialler {
 
     mutating func networkChanged(now: Instant) { plan.networkChanged(now: now) }
 
-    /// Takes the inputs that concern only dialling.
     mutating func handle(
         _ input: Input, links: LinkTable, membership: inout Membership, now: Instant,
         _ out: inout Output
@@ -260,7 +259,6 @@ struct Dialler {
         return networks.contains { $0.contains(host) }
     }
 
-    /// Follows the arrival or departure of a central server.
     mutating func centresChanged(
         to centres: [Certificate], links: LinkTable, membership: Membership, now: Instant,
         _ out: inout Output
@@ -291,8 +289,8 @@ struct Dialler {
         emitReceipt(for: links.fleet, &out)
     }
 
-    /// The only central server has nobody to dial. It would report the address of a former central
-    /// server as down, or its own if that is not yet in use or is unreachable from the inside.
+    /// Whether no other central server exists. Such a server ignores the fleet's seeds, which lead
+    /// to a former server or to itself, and would be reported as down.
     private func isOnlyCentre(_ membership: Membership) -> Bool {
         own.ticket.isCentral && !membership.members.contains { $0.isCentral && !$0.isFormer }
     }

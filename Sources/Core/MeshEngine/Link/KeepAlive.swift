@@ -85,7 +85,6 @@ struct KeepAlive {
         if let ours { states[id]?.liveness.receivedClock(theirs, ours: ours) }
     }
 
-    /// Discards a peer's clock offset, and measures it again.
     mutating func remeasureClock(on id: LinkID, now: Instant) {
         states[id]?.liveness.forgetClock()
         expedite(id, now: now)

@@ -9,7 +9,7 @@ struct KeepAliveInterval: Equatable {
     /// Percentages of the longest interval. From 90 s they give 45 s and 27 s, which fit the common
     /// NAT timeouts of 60 s and 30 s. Anything shorter would exceed the monthly traffic budget.
     private static let steps = [100, 50, 30]
-    /// The stable period before a trial, in longest intervals: 1, 4, 16 and 64 hours from 90 s.
+    /// The stable period before each trial, in multiples of `longest`: 1, 4, 16 and 64 h at 90 s.
     private static let trialDelays = [40, 160, 640, 2560]
 
     private let longest: Duration

@@ -122,7 +122,7 @@ struct LinkTable {
 
     mutating func meter(_ link: Link) { links[link.id]?.isMetered = link.isMultiplexed }
 
-    /// A peer that connects from none of its own addresses is behind a load balancer or NAT.
+    /// Marks a peer as not local if it connects from none of its own addresses, as through a NAT.
     mutating func locate(_ link: Link, at addresses: [Address]) {
         // Loopback and link-local addresses are never announced.
         guard link.origin.dialled == nil, link.origin.interface != "lo",

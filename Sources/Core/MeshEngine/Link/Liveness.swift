@@ -49,7 +49,7 @@ struct Liveness {
         lastMessage = now
     }
 
-    /// Bytes came from the peer. Pings continue: a version 1 sender has no other sign of life.
+    /// Records incoming bytes. This delays no ping: a version 1 sender needs pings to stay linked.
     mutating func receivedBytes(now: Instant) {
         if !hasSent { keepAlive?.survived(idle: now.since(lastHeard)) }
         (lastHeard, hasSent) = (now, false)
@@ -110,7 +110,8 @@ struct Liveness {
             || closeReason(isSameSite: isSameSite, tuning, now: now) != nil
     }
 
-    /// The end that asked for metering needs no such ping, because the centre confirms its records.
+    /// Whether to ping a silent metered peer after sending it records. The end that asked for
+    /// metering never does, because the centre confirms its records.
     private func needsConfirmation(now: Instant) -> Bool {
         isMetered && keepAlive == nil && recordsUnanswered > 0
             && now.since(lastHeard) >= Self.unconfirmedSilence

@@ -9,16 +9,19 @@ internal import MeshTrust
 /// Decides when a new or restored server has received all sales (decrements of bounded counters).
 /// Until then it must not use or inherit the rights to decrement, or it could spend them twice.
 ///
-/// Any holder of a scope may have the only copy of a sale, so the server waits for each. See
-/// "Catching up" in the article `CounterFormat`. A nil scope stands for all scopes.
+/// Any peer may have the only copy of a sale, so each must *confirm* a scope: anti-entropy must
+/// show that this server has all that the peer had. A server without a link to the centre relies on
+/// a neighbour, which reports what the centre has confirmed to it. This type plays both roles. A
+/// nil scope stands for all scopes. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
-    /// Further rounds follow the first for only this long, since the wait can last for days.
+    /// Extra anti-entropy rounds are requested for only this long, as the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
     /// Whether the evidence predates a restore from a snapshot.
     var wasRestored: Bool = false
+    /// The site's former servers. A new one restarts the wait, because its sales are needed too.
     private var predecessors: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstRoundEnds: [LinkID: Instant] = [:]
@@ -55,7 +58,7 @@ struct CounterCatchUp {
             out.send(.centreConfirmed([]), to: link.id)
         case .centreConfirmed([]?): relayed[link.id] = []
         case .centreConfirmed(let scopes):
-            // A report that precedes the empty one belongs to an earlier wait.
+            // A neighbour first responds with an empty list. Any list before that is outdated.
             if relayed[link.id] != nil { relayed[link.id] = scopes.map { Set($0) } ?? [nil] }
             evidence.forget { $0 == link.node }
         default:
@@ -125,6 +128,8 @@ struct CounterCatchUp {
         }
     }
 
+    /// Whether the neighbours and the other end of the WAN have confirmed a scope. For a site that
+    /// end is the centre, and for the centre it is every site that has the scope.
     private func isComplete(
         _ scope: Scope?, in directory: RightsDirectory, peers: [Link], routes: RightsRoutes,
         now: Instant, confirms: (NodeID) -> Bool

@@ -3,21 +3,25 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Learns from anti-entropy in which counter scopes this server has all that a peer had.
+/// Learns from anti-entropy in which scopes of bounded counters this server has all that a peer
+/// had. A new or restored server needs that before it may decrement them.
 ///
-/// Equal digests show that. A peer that keeps writing or cannot store is never equal, so two
-/// rounds in a row also count, once their streams are stored. One could hide a failed read.
+/// Equal digests prove it. A busy peer is never equal, so it also suffices to store everything that
+/// it sent in two consecutive rounds. In a single round, a read at the peer could have failed.
 struct CounterEvidence {
     private struct Round {
         let node: NodeID
         let isCentral: Bool
         /// The scopes for which the previous round counted.
         let earlier: Set<Scope>
+        /// The scopes in which a log was skipped, or a commit was not simply stored.
         var incomplete: Set<Scope>
+        /// The scopes that are complete once all that the peer sends in this round is stored.
         var streamed: Set<Scope> = []
         var received: Set<LogName> = []
         var sent: [Scope] = []
         var hasEnded: Bool = false
+        /// The scopes for which this round counts; nil until it has ended.
         var stored: Set<Scope>?
     }
 

@@ -37,7 +37,7 @@ struct FenceBroker {
         }.map(\.node)
     }
 
-    /// A round that cannot succeed fences nobody, so that the request can still be applied.
+    /// Sends the fence only if all neighbours are linked. Otherwise the request stays applicable.
     mutating func begin(
         _ round: FenceRound, among neighbours: [NodeID], links: LinkTable, _ out: inout Output
     ) {

@@ -13,16 +13,18 @@ internal import MeshTrust
 /// resulting moves to the store.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
-    /// Rounds are requested only this long after a change, since a share may wait for days.
+    /// Anti-entropy is hastened for only this long after a share moves, as it may wait for days.
     private static let urgentPeriod: Duration = .seconds(10)
 
     private var stoppingSince: Instant?
     private var notified: Set<LinkID> = []
     private var stopping: Set<LinkID> = []
+    /// Whether each neighbour is willing to take this server's share.
     private var responses: [LinkID: Bool] = [:]
+    /// Who had each server's share at `changedAt`.
     private var custody: [NodeID: ShareCustody] = [:]
     private var changedAt: Instant = Instant(nanoseconds: 0)
-    /// When each link was first idle after that change. An earlier round proves nothing about it.
+    /// When each link was first idle after `changedAt`. Only a later round covers that change.
     private var idleAt: [LinkID: Instant] = [:]
     private var lastMoves: [ShareMove] = []
     private var nextRepeat: Instant = Instant(nanoseconds: 0)

@@ -8,9 +8,7 @@ package import MeshTrust
 /// One linked peer as operators see it.
 package struct PeerStatus: Sendable {
     package let certificate: Certificate
-    /// The version of the peer's program.
     package let version: String
-    /// The wire version negotiated for this link.
     package let wireVersion: UInt8
     package let origin: LinkOrigin
     package let since: Instant
@@ -20,7 +18,7 @@ package struct PeerStatus: Sendable {
     package let clockOffset: Duration?
     /// The results of anti-entropy on this link and earlier ones.
     package let syncState: PeerSyncState
-    /// How fast it stores the current backlog.
+    /// How fast the peer stores the current backlog.
     package let transferRate: TransferRate
     /// User records that were sent since it was last heard.
     package let recordsUnanswered: UInt64

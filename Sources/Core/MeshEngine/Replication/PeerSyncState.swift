@@ -44,7 +44,7 @@ package struct PeerSyncState: Sendable, Equatable {
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
         let isLast: Bool = !outcome.asksForFrontiers
         guard outcome.theyLack > 0 || isLast else { return }
-        // A window omits scopes, and a responder does not mention the logs that it has paused.
+        // Zero is unreliable if the round covers only some scopes, or the peer omits paused logs.
         let isKnown: Bool =
             outcome.theyLack > 0 || role == .responder || (missing == 0 && missedEarlier == 0)
         if !isRoundCounted { missing = isKnown && outcome.windows == 1 ? 0 : nil }

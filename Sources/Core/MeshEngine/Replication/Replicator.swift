@@ -256,7 +256,7 @@ struct Replicator {
         antiEntropy.requestRoundsEverywhere()
     }
 
-    /// A message that arrives slowly explains why a round is waiting.
+    /// Restarts the round's timeout, because part of a message has arrived.
     mutating func receivedBytes(on id: LinkID, now: Instant) {
         antiEntropy.peerIsActive(id, now: now)
     }
@@ -372,7 +372,6 @@ struct Replicator {
         if sender.hasCredit(link.id) { losers.readNext(for: link, &out) }
     }
 
-    /// Sends a chunk that the store has read.
     mutating func send(
         chunk: [CommitsMessage], rest: StreamRequest?, to link: Link, _ out: inout Output
     ) {

@@ -6,8 +6,8 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Asks other servers for the rights to decrement a bounded counter, and takes or forwards their
-/// requests.
+/// A bounded counter's value is divided among servers as *rights* to decrement it. This type asks
+/// other servers for rights that a write lacks, and accepts or forwards their requests.
 ///
 /// The article `CounterFormat` has the rules.
 struct RightsBroker {
@@ -94,7 +94,7 @@ struct RightsBroker {
         }
     }
 
-    /// Wakes the writes whose counters have new cells, which may hold the transfer.
+    /// Wakes the writes whose counters have new records, which may carry the requested rights.
     mutating func storedRecords(
         in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output
     ) {
@@ -136,7 +136,7 @@ struct RightsBroker {
 
     // MARK: Other servers' requests
 
-    /// Whether the peer may write depends on the namespace's policy, which the store checks.
+    /// Accepts a request from a peer that may read the scope. The store checks write permission.
     mutating func receive(
         request bytes: [UInt8], on link: Link, own: Certificate, now: Instant, _ out: inout Output
     ) throws(PeerFault) {

@@ -13,7 +13,7 @@ internal import MeshTrust
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
-    /// Under load no round proves two servers equal. A link that is this old and idle suffices.
+    /// An idle link of this age counts as in sync, because under load digests are never equal.
     private static let settlingTime: Duration = .seconds(2)
     private static let syncTimeout: Duration = .seconds(30)
 
@@ -79,7 +79,6 @@ struct RightsHolders {
         }
     }
 
-    /// Takes what the store has decided.
     mutating func apply(_ update: RightsDirectory.Update) { directory.apply(update) }
 
     /// Lets a server that has started or returned use its rights, once it has its neighbours'
@@ -91,8 +90,8 @@ struct RightsHolders {
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
-        // Only the successor is sure to have all claims. Other servers end a release on its behalf,
-        // because its version may not support releases.
+        // A returned server's release ends once it is in sync with this one, and this one with the
+        // successor, which has all claims. The successor may run too old a version to end it.
         func hasSuccessorsClaims() -> Bool {
             guard let successor = directory.heir, successor.node != own.node else { return true }
             return successor.state == .alive && links.link(to: successor.node).map(isInSync) == true

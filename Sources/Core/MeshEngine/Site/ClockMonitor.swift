@@ -55,6 +55,7 @@ struct ClockMonitor {
         host.isTimeSource =
             isCentral || host.verdict.source == .central
             || links.unordered.contains(where: \.isCentral)
+        // Peers are updated if the served time is new, or moved by a quarter of the tolerance.
         guard let after = host.servedOffset,
             before.map({ HostClock.agrees((after - $0) * 4) }) != true
         else { return }
@@ -71,7 +72,8 @@ struct ClockMonitor {
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)
     }
 
-    /// A site server waits twice as long for a linked time source, which may be checking itself.
+    /// Whether to stop waiting for peers' clocks. A site waits twice as long for a linked time
+    /// source, which may still be checking its own clock.
     private func isComplete(
         _ witnesses: [ClockVerdict.Witness], links: LinkTable, membership: Membership, now: Instant
     ) -> Bool {

@@ -27,7 +27,6 @@ package struct ClockReading: Sendable {
 /// Ranks clocks as NTP ranks strata: central servers first, then the site servers that are linked
 /// to one. Among servers of one rank, and for a central server itself, the majority decides.
 struct ClockVerdict {
-    /// One peer's clock.
     struct Witness {
         enum Rank {
             case central

@@ -13,7 +13,7 @@ struct Departure {
     private enum Phase {
         case staying
         case handingOver(scopes: [Scope], isForced: Bool, deadline: Instant)
-        /// Its sites move to other partitions, which the host then asks what they hold.
+        /// A central server is redirecting its sites to other central servers.
         case draining
         case released
     }
@@ -46,7 +46,7 @@ struct Departure {
         for id in links.ids { out.send(.leaving(false), to: id) }
     }
 
-    /// A round covers only the scopes that both ends may read, so those must include all.
+    /// Completes the handover, if the peer stays and the round covered all of this server's scopes.
     mutating func provenInSync(with link: Link, own: Certificate, _ out: inout Output) {
         guard case .handingOver(let scopes, _, _) = phase, !link.isDeparting,
             scopes.allSatisfy({ own.allows(.read, $0) && link.certificate.allows(.read, $0) })

@@ -11,7 +11,7 @@ internal import MeshTrust
 ///
 /// A partition here is a shard: the central servers that hold one range of sites.
 struct Partitions {
-    /// How long a site without a centre asks one other partition before it asks the next.
+    /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referrerTurn: Duration = .seconds(5)
 
     /// The newest certificate of each known central server, this one included.
@@ -94,8 +94,8 @@ struct Partitions {
 
     // MARK: Choosing links
 
-    /// While ranges overlap a site keeps the oldest partition. The new one then fills from that,
-    /// and not over the site's WAN link.
+    /// Keeps only the link to the oldest partition while several serve this site. A new partition
+    /// then copies the site's data from the old one, and not over the site's WAN link.
     func closeSurplusLinks(_ links: LinkTable, _ out: inout Output) {
         guard map.isPartitioned, !own.ticket.isCentral else { return }
         let linked: Set<String> = Self.linkedCentralSites(links)

@@ -3,7 +3,6 @@
 package import MeshCore
 package import MeshTrust
 
-/// A server that waits for an operator's approval.
 package struct UnapprovedServer: Sendable {
     /// The certificate is verified, but not approved.
     package let certificate: Certificate
@@ -11,7 +10,6 @@ package struct UnapprovedServer: Sendable {
     package internal(set) var remote: String
     /// When it first connected.
     package let since: Instant
-    /// When it last connected.
     package internal(set) var lastHeard: Instant
 }
 

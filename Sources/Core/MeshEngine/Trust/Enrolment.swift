@@ -4,10 +4,10 @@ internal import MeshCore
 internal import MeshLink
 internal import MeshTrust
 
-/// Handles the short connections that never become links.
+/// Handles the short connections that only deliver an operator's approval or a redirection.
 ///
-/// A server that waits for approval dials like any other. A peer that has its approved certificate
-/// sends that and closes. A site that has dialled the wrong partition gets a referral the same way.
+/// An unapproved server dials like any other. A peer that has its approved certificate sends it and
+/// closes. Likewise, a site that dials the wrong shard of the centre is referred to the right one.
 struct Enrolment {
     private(set) var approvals: ApprovalQueue = ApprovalQueue()
     private let own: Certificate

@@ -18,7 +18,6 @@ package struct LockedServer: Sendable {
 package struct EscrowState {
     /// How long an operator's permission is valid, and how long a server is listed as locked.
     package static let timeout = Duration.seconds(900)
-    /// Limits the listed pairs of server and host.
     static let lockedMax = 64
     /// Limits the keys that one link may store, and separately those that it may request.
     static let perLinkMax = 4
@@ -32,7 +31,6 @@ package struct EscrowState {
     var own: StorageCipher?
     /// The peers that have confirmed that they hold the key, with their addresses if known.
     private var holders: [NodeID: Address?] = [:]
-    /// Whether one of the holders is a central server.
     private(set) var isWithCentre = false
     private var locked: [Requester: LockedServer] = [:]
     private var allowed: [Requester: Instant] = [:]

@@ -62,7 +62,6 @@ struct TicketUses {
     }
 }
 
-/// Two nodes that used one ticket.
 package struct TicketReuse: Hashable, Sendable {
     /// The node that this server saw first, and with which it links.
     package let first: Certificate

@@ -8,7 +8,6 @@ internal import MeshCrypto
 /// On every link, each end sends the random key with which it will decrypt. Only those two nodes
 /// know it, so no member can impersonate another, and datagrams from before a restart are useless.
 package struct DatagramKeys: Sendable {
-    /// Why a datagram was dropped.
     package enum Refusal: String, Error, Sendable {
         case malformed
         case unknownKey = "unknown_key"
@@ -57,14 +56,12 @@ package struct DatagramKeys: Sendable {
     /// Drops a key that the member no longer has, because it stopped, left or restarted.
     package mutating func forgetSending(to node: NodeID) { sending[node] = nil }
 
-    /// Drops all keys of a member.
     package mutating func forget(_ node: NodeID) {
         sending[node] = nil
         for keyID in keyIDs.removeValue(forKey: node) ?? [] { receiving[keyID] = nil }
     }
 
-    /// Encrypts a payload of at most `payloadBytesMax` bytes; nil if there is no key for the
-    /// member.
+    /// Encrypts at most `payloadBytesMax` bytes; nil if there is no key for the member.
     package mutating func encrypt(_ payload: [UInt8], to node: NodeID) -> [UInt8]? {
         guard var state = sending[node] else { return nil }
         state.counter += 1
@@ -104,7 +101,6 @@ package struct DatagramKeys: Sendable {
         return (state.peer, payload)
     }
 
-    /// Decrypts a datagram and decodes its payload.
     mutating func decryptMessage(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, message: ProbeMessage) {

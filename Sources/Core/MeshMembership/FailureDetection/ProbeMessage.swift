@@ -9,7 +9,6 @@ package struct ProbeMessage: Hashable, Sendable {
         case ping = 1
         /// Asks the receiver to ping the target and relay the result.
         case pingRequest = 2
-        /// The target has responded.
         case ack = 3
         /// The relay is alive, but has no response from the target (Lifeguard).
         case nack = 4
@@ -18,7 +17,6 @@ package struct ProbeMessage: Hashable, Sendable {
     package let kind: Kind
     /// Matches a response to its request.
     package let sequence: UInt32
-    /// The member that is being probed.
     package let target: ShortID
     /// Piggybacked gossip.
     package var rumours: [Rumour]

@@ -4,8 +4,9 @@ internal import MeshCore
 
 /// Decides which members are sent each membership update (rumour).
 ///
-/// Updates are flooded over links at once, and also piggybacked on probes as in SWIM (§4.1). Only
-/// piggybacking needs state.
+/// An update is a presence (a member's signed status), an accusation that a member has failed, or a
+/// vouch (a statement that a member of another site is reachable). Updates are flooded over links
+/// at once, and also piggybacked on probes as in SWIM (§4.1). Only piggybacking needs state.
 struct Gossip: Sendable {
     private var queue: PiggybackQueue
     private let retransmitFactor: Int

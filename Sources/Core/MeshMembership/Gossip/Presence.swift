@@ -27,15 +27,14 @@ package struct Presence: Hashable, Sendable {
             self.counter = counter
         }
 
-        /// The following version. The counter saturates, which only this node's signature can
-        /// cause.
+        /// The counter saturates, but only a presence that this node signed can raise it so far.
         var next: Version {
             Version(
                 incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
         }
 
-        /// Without this gap, two clones that lose their links in turn sign identical presences, and
-        /// neither notices the other.
+        /// A version well ahead, for superseding a clone of this node. With a step of one, both
+        /// could sign identical presences, and neither would notice the other.
         var skippingAhead: Version {
             // Bounded: the sum is at most the largest counter.
             Version(incarnation: incarnation, counter: min(counter, .max - 64) + 64)
@@ -69,7 +68,6 @@ package struct Presence: Hashable, Sendable {
 
     private static let bodyByteCount = 53
 
-    /// Creates and signs a presence of the node that owns `key`.
     package init(
         key: SigningKey, mesh: MeshID, version: Version, status: Status, wan: WAN,
         priority: UInt8, port: UInt16
@@ -100,7 +98,6 @@ package struct Presence: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The signed fields, then the signature.
     package var encoded: [UInt8] {
         Self.body(node, version, status: status, wan: wan, priority: priority, port: port)
             + signature.bytes

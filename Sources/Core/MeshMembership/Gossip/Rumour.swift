@@ -6,7 +6,6 @@ package import MeshCore
 package typealias ShortID = UInt64
 
 extension FixedBytes {
-    /// The first eight bytes as a number.
     package var short: ShortID { array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 }
 
@@ -30,7 +29,6 @@ package enum Rumour: Hashable, Sendable {
         case silence = 5
     }
 
-    /// The member that the rumour is about.
     package var subject: ShortID {
         switch self {
         case .presence(let presence, _): presence.node.short
@@ -80,7 +78,6 @@ package enum Rumour: Hashable, Sendable {
         return writer.bytes.count
     }
 
-    /// Writes a count and the rumours.
     package static func encode(_ rumours: [Rumour], to writer: inout WireWriter) {
         let included = rumours.prefix(MembershipSpecification.rumoursMax)
         writer.u8(UInt8(included.count))

@@ -26,7 +26,6 @@ package struct Vouch: Hashable, Sendable {
 
     private static let bodyByteCount = 81
 
-    /// Creates a vouch, signed by the node that owns `key`.
     package init(
         key: SigningKey, mesh: MeshID, version: Presence.Version, subject: NodeID, _ status: Status
     ) {
@@ -50,7 +49,6 @@ package struct Vouch: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The signed fields, then the signature.
     package var encoded: [UInt8] {
         Self.body(node, version, subject: subject, status: status) + signature.bytes
     }

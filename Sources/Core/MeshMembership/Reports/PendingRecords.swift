@@ -18,7 +18,6 @@ package struct PendingRecords: Hashable, Sendable {
         for part in parts { add(part) }
     }
 
-    /// Whether the oldest record has waited for `stallThreshold`.
     package var isStalled: Bool { count > 0 && age >= Self.stallThreshold }
 
     /// Adds the count, saturating, and keeps the greater age.

@@ -101,7 +101,6 @@ package struct ReportTable: Sendable {
         nextSave = now.advanced(by: ReportTuning.saveInterval)
     }
 
-    /// The newest report of each server.
     package var all: [NodeID: Entry] { entries }
 
     // MARK: This server's reports
@@ -113,7 +112,6 @@ package struct ReportTable: Sendable {
         return true
     }
 
-    /// Records the local number of records in each scope.
     package mutating func recordSample(_ counts: [Scope: UInt64], now: Instant) {
         if let newest { earlier = newest }
         newest = Sample(counts, at: now)
@@ -189,15 +187,13 @@ package struct ReportTable: Sendable {
     /// Marks a restored report as metered, because that flag is not saved with it.
     package mutating func markMetered(_ node: NodeID) { entries[node]?.isMetered = true }
 
-    /// Restores a report that an earlier process saved.
     package mutating func restore(_ report: ServerReport, age: Duration, now: Instant) {
         guard entries[report.node] == nil else { return }
         entries[report.node] = Entry(
             report: report, issuedAt: now.advanced(by: .zero - age), lag: nil)
     }
 
-    /// Has an unreachable server's last report saved promptly, because no newer one will follow
-    /// soon.
+    /// Has an unreachable server's last report saved promptly, since no newer one will follow.
     package mutating func markUnreachable(_ node: NodeID) {
         if unsaved.contains(node) { isSaveDue = true }
     }

@@ -21,10 +21,13 @@ package struct ReportedIssue: Hashable, Sendable {
         self.details = details
     }
 
+    /// The encoded size, which includes four bytes of length prefixes.
     package var byteCount: Int { code.utf8.count + subject.utf8.count + details.count + 4 }
 }
 
-/// Released servers reject an added field but relay any scope, so issues travel as scope names.
+/// Older servers reject a report with a new field, but relay any scope in its record counts. So
+/// issues are encoded in Base32 and split over the group names of dummy scopes `_i10`, `_i11` and
+/// so on. The numbers start at 10 so that they sort as text.
 extension [ReportedIssue] {
     /// How many entries of the report's scope list they take.
     package var entryCount: Int { entries.count }
@@ -43,7 +46,8 @@ extension [ReportedIssue] {
         }
     }
 
-    /// Entries that would not encode to the same bytes stay, because the signature covers them.
+    /// Extracts the issues and removes their dummy scopes. Scopes that would not encode to the same
+    /// bytes again are left in place, because the report's signature covers them.
     init(removingFrom counts: inout [Scope: UInt64]) {
         self = []
         let found: [Scope] = counts.filter {

@@ -30,20 +30,17 @@ package struct ServerReport: Hashable, Sendable {
         package static let behind = HealthCode(rawValue: 8)
         /// A disk operation has exceeded its deadline and has not returned.
         package static let diskStalled = HealthCode(rawValue: 9)
-        /// Its file system refuses every write.
         package static let diskReadOnly = HealthCode(rawValue: 10)
         /// Its TLS certificate expires within `ReportTuning.certificateWarning`.
         package static let certificateExpiring = HealthCode(rawValue: 11)
         package static let certificateExpired = HealthCode(rawValue: 12)
         /// It cannot connect to `Content.blockedNeighbour`.
         package static let linkBlocked = HealthCode(rawValue: 13)
-        /// It has run out of file descriptors.
         package static let noDescriptors = HealthCode(rawValue: 14)
         /// It cannot delete records whose time to live has passed.
         package static let expiryFailed = HealthCode(rawValue: 15)
         /// It lists a file whose content was deleted.
         package static let fileMissing = HealthCode(rawValue: 16)
-        /// All codes that this release knows.
         package static let all: [HealthCode] = [
             diskFull, diskLow, clockWrong, corrupt, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
@@ -95,7 +92,6 @@ package struct ServerReport: Hashable, Sendable {
 
         package init() {}
 
-        /// Whether both show the same health issues.
         package func hasSameHealth(as other: Content) -> Bool {
             healthCodes == other.healthCodes && isBackupOverdue == other.isBackupOverdue
                 && issues.elementsEqual(other.issues) {
@@ -135,7 +131,6 @@ package struct ServerReport: Hashable, Sendable {
     package let content: Content
     package let signature: Signature
 
-    /// Creates and signs a report of the node that owns `key`.
     package init(key: SigningKey, mesh: MeshID, version: Presence.Version, _ content: Content) {
         node = key.publicKey.node
         self.version = version
@@ -176,7 +171,6 @@ package struct ServerReport: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The signed fields, then the signature.
     package var encoded: [UInt8] { Self.body(node, version, content: content) + signature.bytes }
 
     /// Decodes a report without verifying the signature; see `isAuthentic`.

@@ -29,7 +29,6 @@ struct AntiEntropy {
         case idle
     }
 
-    /// What a turn has shown.
     enum Finding: Equatable {
         case inSync
         case differs
@@ -154,7 +153,6 @@ struct AntiEntropy {
         out.request(.compare(link.id, session, turn))
     }
 
-    /// Takes a turn of the initiator.
     mutating func receive(
         turn bytes: [UInt8], on link: Link, _ out: inout Output
     ) throws(PeerFault) -> Action? {
@@ -166,7 +164,6 @@ struct AntiEntropy {
             to: states[link.id]?.responder?.receive(turn, limits: limits), on: link, &out)
     }
 
-    /// Takes the responder's answer to this end's turn.
     mutating func receive(
         answer bytes: [UInt8], on id: LinkID, now: Instant, _ out: inout Output
     ) throws(PeerFault) {

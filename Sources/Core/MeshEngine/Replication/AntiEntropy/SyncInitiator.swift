@@ -34,7 +34,6 @@ struct SyncInitiator {
         case idle
     }
 
-    /// Classifies a response of the peer.
     enum Arrival {
         case response(to: SyncSession)
         /// It belongs to an abandoned round.

@@ -19,7 +19,6 @@ struct SyncResponder {
         case begins(SyncTurn)
         case continues(SyncSession, SyncTurn)
         case queued
-        /// The peer breaks the protocol.
         case refused(CloseReason)
     }
 

@@ -48,7 +48,6 @@ struct PlumtreeLink {
         return true
     }
 
-    /// Whether an announced commit has yet to arrive.
     var isAwaiting: Bool { !announcements.isEmpty }
 
     /// Removes the announcements whose commits have arrived or are overdue.

@@ -17,7 +17,7 @@ struct CommitReceiver {
         case log(LogName, frontier: UInt64)
         /// Headers prove how far a log goes, although its commits are waiting or lost.
         case headers(LogName, through: UInt64)
-        /// A summary stands for its author's old logs in a scope, which no peer sends any more.
+        /// A summary has replaced an author's old logs in a scope, so no peer will send them.
         case lineageSummary(LogName)
         case policy
         case revocation
@@ -156,8 +156,8 @@ struct CommitReceiver {
         }
     }
 
-    /// Does the same for an author whose certificate a peer has sent. The grants of an author's
-    /// certificates add up, so its blocked logs may be allowed too.
+    /// Retries an author's messages after its certificate has arrived. The certificate may add
+    /// grants, so the author's refused logs resume too.
     mutating func resume(author: NodeID, on id: LinkID, _ out: inout Output) -> Bool {
         guard states[id] != nil else { return false }
         retry(on: id, &out) { $0 == .certificate(author) }
@@ -166,7 +166,7 @@ struct CommitReceiver {
         }
     }
 
-    /// After a fleet change, a refused author may belong to a group, and so may this server.
+    /// Resumes the refused logs of group scopes, after an operator has changed the groups.
     ///
     /// - Returns: whether any log was blocked.
     mutating func unblockGroups() -> Bool {

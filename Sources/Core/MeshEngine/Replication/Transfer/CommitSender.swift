@@ -23,8 +23,8 @@ struct CommitSender {
         var outbox: Outbox
         var pacer: ChunkPacer
         var deferred: DeferredLogs = DeferredLogs()
-        /// Logs that grew during the last read of their stream, so that the peer dropped a push.
-        /// They are deferred too if a file turns up, which would make the next round slow.
+        /// Logs that grew while their stream was read, so that the peer saw a gap and dropped the
+        /// new commit. If a file transfer begins, they join `deferred` rather than await a round.
         var overtaken: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
@@ -36,8 +36,8 @@ struct CommitSender {
         var recordsSent: UInt64 = 0
         var rate: TransferRate = TransferRate()
 
-        /// On a multiplexed link, a scope with little in flight may use the reserve, so that
-        /// another scope's backlog does not block it.
+        /// On a multiplexed link, a scope with under a sixteenth of the bytes in flight may exceed
+        /// the window by a reserve, so that another scope's backlog does not block it.
         func hasCredit(for scope: Scope?) -> Bool {
             if window.hasCredit { return true }
             guard isMultiplexed, window.hasReserve, let scope else { return false }
@@ -247,7 +247,7 @@ struct CommitSender {
         return true
     }
 
-    /// Queues this server's own log, with its superseded cells, for a neighbour that asks for it.
+    /// Queues a range of this server's own log for a neighbour, with superseded counter records.
     ///
     /// - Returns: whether the request was accepted.
     mutating func receive(

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The logs that one peer gets from the store instead of by broadcast, until it has caught up.
+/// The logs that are queued behind a file transfer to one peer. Their new commits are not pushed,
+/// but read from the store as the link has capacity.
 ///
 /// A file can take hours to cross a link. Anti-entropy rounds therefore do not wait for these logs,
 /// and keep repairing the others. Each round corrects the positions here. The logs take turns.
@@ -12,7 +13,7 @@ struct DeferredLogs {
         let log: LogName
         /// The sequence number through which the log has been sent.
         var after: UInt64
-        /// Whether the log is within a file, so that `ChunkPacer` applies.
+        /// Whether the log is in the middle of a file's chunks, which `ChunkPacer` rate-limits.
         var isPaced: Bool
     }
 

@@ -10,7 +10,6 @@ internal import MeshReplication
 /// fetched again later. Parked messages use the link's flow-control credit, which bounds the
 /// buffer.
 struct ParkedMessages {
-    /// What a message waits for.
     enum Need: Hashable {
         case certificate(NodeID)
         case other(Dependency)

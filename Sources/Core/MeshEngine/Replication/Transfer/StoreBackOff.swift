@@ -5,7 +5,7 @@ internal import MeshReplication
 
 /// Keeps anti-entropy from fetching logs over and over while the store cannot write them.
 ///
-/// Unlike those in `PausedLogs`, these logs wait for the same thing, so they share their pauses.
+/// Application logs share one back-off and system logs another, since all wait for the store.
 struct StoreBackOff {
     private struct Group {
         let shortest: Duration
@@ -31,13 +31,13 @@ struct StoreBackOff {
         }
     }
 
-    /// The host reports when a disk recovers. Only a retry shows the end of any other fault.
+    /// The longest pause unless the disk has failed. Only a disk's recovery is reported to us.
     private static let pollInterval: Duration = .seconds(10)
 
     private let limit: Int
     private var application = Group(shortest: .seconds(1), longest: .seconds(300))
-    /// A full disk has a reserve for system records, but they fail in a transaction with others.
-    /// So they are retried at other times.
+    /// System logs are retried on their own schedule. A full disk has space reserved for them,
+    /// which does not help if they share a transaction with application records.
     private var system = Group(shortest: .milliseconds(400), longest: .seconds(60))
 
     init(limit: Int) { self.limit = limit }
@@ -64,7 +64,7 @@ struct StoreBackOff {
         return true
     }
 
-    /// Each pause is twice as long as the last, until the store writes something between two.
+    /// Resets the back-off after a successful write, unless a pause is running.
     mutating func stored(_ log: LogName) {
         if log.scope.isBuiltIn { system.stored() } else { application.stored() }
     }
