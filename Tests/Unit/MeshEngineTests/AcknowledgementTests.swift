@@ -37,6 +37,10 @@ extension [Effect] {
     }
 }
 
+/// A write can wait until other servers acknowledge, with a signature, that it is on their disks.
+/// Each test drives one engine and plays its peers and store. `own` has written `ownCommit`;
+/// `neighbour` and `gateway` are in its site. The `holding…` counters count rejected
+/// acknowledgements, and the `want…` counters rejected requests for them.
 @Suite struct `An acknowledgement` {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity
@@ -339,6 +343,7 @@ extension [Effect] {
         #expect(harness.step(.message(id, ackRequest(ownCommit.log))).lookups.isEmpty)
         #expect(harness.engine.counters[.wantRefused] == 1)
         let (other, _) = harness.link(own.certificate, dialled: false)
+        // Each generation has its own log, and a peer may ask about 64 logs at once.
         for generation in 1...65 {
             let author = Author(
                 node: own.certificate.node, generation: WriterGeneration(UInt64(generation)))

@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// An enrolment ticket can require that an operator approves the new server before it joins.
+/// `unapproved` and `approved` are that server's certificate before and after; `own` is the centre.
 @Suite struct `A server that awaits approval` {
     private let mesh: TestMesh
     private let own: Certificate

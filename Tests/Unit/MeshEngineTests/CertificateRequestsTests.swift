@@ -11,6 +11,7 @@ import Testing
 /// Wraps a mutating call, which `#expect` cannot make directly.
 private func value(_ result: Bool) -> Bool { result }
 
+/// A peer must not cause unlimited signature checks or disk reads, so each link has quotas.
 @Suite struct `The certificate requests of a link` {
     @Test func `limit the verifications and the concurrent lookups`() {
         var all = CertificateRequests()

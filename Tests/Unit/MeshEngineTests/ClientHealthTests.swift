@@ -5,6 +5,7 @@ import Testing
 
 @testable import MeshHealth
 
+/// One client's requests in five seconds. A failure without a cause is a slow response.
 private struct Traffic {
     var token: String? = "till"
     var host: String = "10.0.0.1"
@@ -44,6 +45,9 @@ private struct ClientHarness {
     }
 }
 
+/// A server reports a health issue if its clients fail persistently, but not for a brief or stray
+/// failure. The tests feed request counts to `ClientFacts` in virtual time. An issue needs failures
+/// in six five-second intervals, and in at least 10 % of a client's reads or writes.
 @Suite struct ClientHealthTests {
     @Test func `lasting refusals of writes show among many reads, and clear`() {
         var harness = ClientHarness()
@@ -122,6 +126,7 @@ private struct ClientHarness {
 
     @Test func `three close crashes are a loop until the server outlasts them`() {
         var harness = ClientHarness()
+        // These start times, in seconds, are too few, a day apart, or from a clock that went back.
         let harmless: [[UInt32]] = [
             [0, 25, 50], [0, 86_400, 172_800, 259_200], [0, 900, 925, 5],
         ]

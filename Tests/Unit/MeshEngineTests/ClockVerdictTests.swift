@@ -4,6 +4,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// A server decides from its peers' clock offsets whether its own clock is wrong. It trusts the
+/// centre most, then a neighbour that relays the centre's time, and then a majority of the rest.
 @Suite struct `The verdict on a clock` {
     private typealias Witness = ClockVerdict.Witness
 

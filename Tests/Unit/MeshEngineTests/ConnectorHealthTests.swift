@@ -8,6 +8,9 @@ import Testing
 @testable import MeshEngine
 @testable import MeshHealth
 
+/// A connector links the mesh to an external system, and reports its status in replicated records.
+/// The centre must not blame it for silence while those records cannot arrive, or in the first
+/// minute after its site has reconnected.
 @Suite struct `The centre's view of a site's connector` {
     private func server(
         _ site: String, state: Member.State = .alive, seconds: Int = 600,

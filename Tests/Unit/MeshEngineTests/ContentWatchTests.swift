@@ -38,6 +38,9 @@ private struct Shop {
     }
 }
 
+/// A release is a set of files that rolls out to servers in stages. These tests check when a server
+/// that lacks it counts as `updating`, as `held` (waiting for its stage or its download hours) or
+/// as `behind`. A download may stall for a minute, and a scheduled wait may last 26 hours.
 @Suite struct `The content assessment` {
     @Test func `gives a server a minute to hear of a release, unless it is unreachable`() {
         var shop = Shop()
@@ -84,7 +87,7 @@ private struct Shop {
         #expect(shop.state(at: 5061, .held) == .behind)
     }
 
-    @Test func `gives each stage its hold and a day to open the next`() {
+    @Test func `reports a stage that stays closed for 26 hours beyond its delay`() {
         var shop = Shop()
         shop.newer.stages = [.sites(["pilot"]), .sites(["second"]), .all]
         shop.newer.holdSeconds = 3600

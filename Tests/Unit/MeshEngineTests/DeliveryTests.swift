@@ -11,6 +11,9 @@ import Testing
 
 @testable import MeshEngine
 
+/// A site's server tracks how far the centre has stored each of the site's logs, to report its
+/// backlog. Servers exchange these positions in `delivered` messages, which serve both as polls and
+/// as confirmations. `write` is one record that the server `own` has written.
 @Suite struct `Records that await the centre's confirmation` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -66,6 +69,7 @@ import Testing
                 write.log, to: UInt64(second), isFromCentre: isConfirmed, own: own, now: at(second))
             return tracker.takeUnsaved(now: at(second + 4), isStopping: isStopping)[write.log]
         }
+        // Saves are 300 s apart, unless a record stays unconfirmed for 4 s or the server stops.
         let flowing: [UInt64] = stride(from: 5, through: 400, by: 5).compactMap { saved(after: $0) }
         let stalled: UInt64? = saved(after: 405, isConfirmed: false)
         let stopping: UInt64? = saved(after: 410, isStopping: true)
@@ -152,6 +156,8 @@ import Testing
     }
 
     @Test func `are not confirmed by a malformed message`() {
+        // A message is the type byte 74, a varint count and the entries. These have a repeated log,
+        // a count of 257 where 256 is the limit, and a missing last byte.
         let entry = Array(delivered(1).dropFirst(2))
         let (tag, tooMany): ([UInt8], [UInt8]) = ([74], [0x81, 0x02])
         let repeated = [tag, [2], entry, entry].flatMap { $0 }

@@ -10,6 +10,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A server may leave for good only after a handover: an anti-entropy round must prove that a peer
+/// has all its records. The tests play that peer and the store. With many scopes, each round
+/// compares only one subset (window) of them.
 @Suite struct `A server that leaves the mesh` {
     private let own: Certificate
     private let peer: Certificate

@@ -23,6 +23,8 @@ private struct DiskHarness {
     }
 }
 
+/// `DiskWatch` probes the disk every second. It reports a stall if a probe hangs for 3.5 s or a
+/// database write for 20 s. The tests supply the probes' results in virtual time.
 @Suite struct DiskWatchTests {
     @Test func `an idle disk is written twice a minute`() {
         var harness = DiskHarness()

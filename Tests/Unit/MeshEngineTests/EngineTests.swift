@@ -11,6 +11,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// Tests how the engine, a server's protocol state machine, manages links and replicates over them.
+/// `EngineHarness` plays the network and the store for the server `own`. `peer` is in the same
+/// site, and `third` is the central server.
 @Suite struct `An engine` {
     private let mesh: TestMesh
     private let peerKey: SigningKey
@@ -100,6 +103,7 @@ import Testing
 
     @Test func `closes a link on a malformed, unsolicited or out-of-order message`() {
         for bytes in [
+            // An unknown message type is an error if it is odd.
             [201],
             LinkMessage.syncAnswer(SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
                 .encoded,
@@ -116,6 +120,7 @@ import Testing
     @Test func `ignores an optional message of a later version`() {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(peer, dialled: false)
+        // An unknown message type is skipped if it is even.
         #expect(harness.step(.message(id, [200, 1, 2])).closed.isEmpty)
         #expect(harness.engine.counters[.messageUnknown] == 1)
     }

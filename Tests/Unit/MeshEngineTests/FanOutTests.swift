@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A centre may have thousands of links. To bound its memory, each link's window of bytes in flight
+/// is halved until all of them fit one budget.
 @Suite struct `The flow-control window` {
     private let mesh: TestMesh
 

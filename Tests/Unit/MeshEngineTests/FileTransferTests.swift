@@ -20,6 +20,9 @@ extension [Effect] {
     }
 }
 
+/// A file replicates as a series of 64 KiB commits (chunks), which must not delay small writes on a
+/// slow link. The fixture is a site's engine with a link to the centre. The tests play the store
+/// and the centre, which returns flow-control credit.
 @Suite struct `A file on a link` {
     private let scope = Scope("photos@site/s1")!
     private let author: Author
@@ -59,6 +62,7 @@ extension [Effect] {
         harness.step(.message(id, LinkMessage.credit(1 << 16).encoded))
     }
 
+    /// Makes an anti-entropy round find that the peer has the file's log up to `sequence`.
     private mutating func find(peerAt sequence: UInt64, in session: SyncSession) {
         var outcome = SyncSession.Outcome()
         outcome.streams = [tail(after: sequence)]
@@ -80,6 +84,7 @@ extension [Effect] {
         queue.add(LinkMessage.commits(order.encoded).encoded)
         let turns: [TrafficClass?] = (0..<40).map { _ in queue.nextTurn { _, _ in true }?.kind }
         let ofFile: [Int] = turns.indices.filter { turns[$0] == .records(scope) }
+        // The file gets one turn after it has yielded 32.
         #expect(ofFile == [32])
     }
 

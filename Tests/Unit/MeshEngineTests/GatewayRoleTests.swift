@@ -12,6 +12,10 @@ import Testing
 
 @testable import MeshEngine
 
+/// One server of a site, the gateway, carries its traffic to the centre. Another server dials the
+/// centre itself if awaited records stall for about 12 s, or a release (a set of files) for 20 s.
+/// The tests drive the engine of `own`, so a dial to the centre shows that it distrusts the
+/// gateway.
 @Suite struct `The gateway role` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -153,6 +157,7 @@ import Testing
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         _ = harness.step(.committed([try mesh.message(own)]))
+        // An empty confirmation is the gateway's notice that its WAN link is busy.
         #expect(wait(&harness, 120, on: local, receiving: .delivered([:])).dialled.isEmpty)
     }
 

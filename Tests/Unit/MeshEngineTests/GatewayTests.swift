@@ -9,6 +9,7 @@ import Testing
 
 private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds) * 1_000_000_000) }
 
+/// A hold-down keeps a failed server out of the gateway role for a time, to prevent flapping.
 @Suite struct `A hold-down` {
     @Test func `doubles with each relapse, up to a limit, and is forgotten after a quiet time`() {
         var holdDown = HoldDown()
@@ -24,6 +25,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     }
 }
 
+/// `Uplink` decides whether a server announces that it can carry its site's traffic to the centre.
 @Suite struct `An uplink` {
     private var uplink = Uplink()
 
@@ -70,6 +72,9 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     }
 }
 
+/// A demand is data that a server awaits through its site's gateway. If one stalls, the server
+/// tries its own link to the centre, and bypasses the gateway if that helps. The tests step a
+/// `GatewayMonitor` once a second, with `seen` as its input.
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
     private static let orders = Demand.upload(

@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A peer could gossip a false address to make servers connect to a third party. The tests check
+/// which dials the engine requests; no connection is made.
 @Suite struct `A gossiped address` {
     private let own: Certificate
     private let peer: Certificate

@@ -16,6 +16,8 @@ private let menu = Scope("menu@all")!
 private let stuck = PendingRecords(count: 20, age: .seconds(60))
 private let inTransit = PendingRecords(count: 20, age: .seconds(1))
 
+/// A server of the site s1, or of hq if it is named "centre". It lags by `lacks` records (nil for
+/// unknown), and has been in its state for `since` seconds.
 private func server(
     _ name: String, _ state: Member.State = .alive, lacks: UInt64? = 0,
     reports healthCodes: [ServerReport.HealthCode] = [], since: Int = 30
@@ -180,6 +182,8 @@ private let localCases: [Case] = [
     },
 ]
 
+/// The rules turn one server's facts into a list of issues (`Assessment`), and into the first
+/// reason why something is not in sync (`Diagnosis`).
 @Suite struct `Health rules` {
     @Test(arguments: replicationCases + localCases)
     fileprivate func `find the issues and the first cause`(_ example: Case) {
@@ -306,6 +310,7 @@ extension ServerFacts {
         try reporting(IssueReport.encode(own: issues, observed: [], by: self))
     }
 
+    /// The same server, after it has reported that it cannot reach a neighbour.
     fileprivate func missing(_ neighbour: String, uptime: Int = 60) throws -> ServerFacts {
         var facts = HealthFacts(own: self)
         facts.peers = [server(neighbour, .away), server("centre")]
@@ -313,6 +318,7 @@ extension ServerFacts {
     }
 }
 
+/// The centre must show the issues that a shop sees locally. They reach it in signed reports.
 @Suite struct `The centre's view of a shop` {
     @Test(arguments: HealthIssue.Code.allCases)
     func `has every issue of a server with its parameters`(code: HealthIssue.Code) throws {
@@ -350,7 +356,7 @@ extension ServerFacts {
         #expect(site.issues[0].text(.reason)?.last == "…" && site.issues.last?.number(.count) == 2)
     }
 
-    @Test func `shows a split, but not a start or a dead neighbour as one`() throws {
+    @Test func `shows a partition within the shop only if both servers are running`() throws {
         func split(_ servers: ServerFacts...) -> [String]? {
             shop(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
         }

@@ -10,6 +10,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// On a metered link pings cost money, but a NAT drops a connection that is idle for too long. The
+/// interval therefore steps from 90 s to 45 s and 27 s after losses, and later tries to step back.
 @Suite struct `The keep-alive interval` {
     private static let day = 86_400
     private var interval = KeepAliveInterval(longest: .seconds(90))

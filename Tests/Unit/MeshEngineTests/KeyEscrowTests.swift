@@ -12,6 +12,9 @@ import Testing
 private let key: Bytes32 = TestMesh.bytes(5, 5)
 private let name = StorageCipher.keyID(of: key)
 
+/// A server that encrypts its records does not keep the key on its disk. It deposits the key with
+/// peers, and fetches it at each start. The three suites test the owner, the peer and the fetch. In
+/// the harness, only the host "h" is on the LAN.
 @Suite struct `A server whose records are encrypted` {
     private let mesh: TestMesh
     private let own: Certificate

@@ -13,6 +13,7 @@ private let start = Instant(nanoseconds: 0)
 private func value(_ result: Bool) -> Bool { result }
 private let tuning = EngineTuning()
 
+/// `Liveness` decides for one link when to ping the peer, and when silence means that it is dead.
 @Suite struct `The liveness check of a link` {
     @Test func `allows longer silence within a site, unless a ping is unanswered`() {
         var random = SeededGenerator(seed: 1)
@@ -48,6 +49,7 @@ private let tuning = EngineTuning()
                 #expect(liveness.closeReason(isSameSite: false, tuning, now: now) == nil)
             }
         }
+        // In ten minutes, an active peer is pinged about every 18 s, and a silent one every 3 s.
         #expect((28...43).contains(pings[true] ?? 0))
         #expect((166...250).contains(pings[false] ?? 0))
     }

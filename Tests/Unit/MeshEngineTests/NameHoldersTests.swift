@@ -8,6 +8,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A replacement server enrols under the name of the one that it replaces. Every server must agree
+/// on which node has the name, so the enrolment ticket with the highest serial wins.
 @Suite struct `A server name` {
     @Test func `belongs to the newest ticket, in any order of claims`() throws {
         let mesh = try TestMesh()

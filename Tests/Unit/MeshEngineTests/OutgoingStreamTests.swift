@@ -6,6 +6,7 @@ import MeshCrypto
 import MeshReplication
 import Testing
 
+/// An outbox queues the parts of logs (streams) that the store must read and send to one peer.
 @Suite struct `An outbox` {
     private let author = Author(node: .zero, generation: WriterGeneration(1))
     private func stream(_ scope: String, after: UInt64 = 0) -> StreamRequest {
@@ -46,6 +47,8 @@ import Testing
     }
 }
 
+/// If an author signs two commits for one sequence number, one loses. Losing commits are sent back
+/// to the author in pages, so that it can write their records again.
 @Suite struct `A stream of commits that lost a fork` {
     @Test func `resumes from its cursor, and ends when a pong confirms it`() {
         var stream = LosingCommitStream()

@@ -30,6 +30,7 @@ extension TestMesh {
     }
 }
 
+/// A partition's certificate grants access only to the sites in its range of slots.
 @Suite struct `A range grant` {
     let mesh: TestMesh
 
@@ -73,6 +74,8 @@ extension TestMesh {
     }
 }
 
+/// The original centre `hq` serves all sites, and is being split into `p1`, which serves s2, and
+/// `p2`, which serves s1. A site that dials the wrong one is referred to the right one.
 @Suite struct `Partitions` {
     let mesh: TestMesh
     let hq: Certificate

@@ -10,6 +10,10 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A commit may arrive before its author's certificate or another dependency, or while the store
+/// fails. The engine first parks it in memory, and then drops it and pauses its log with a
+/// back-off. The tests supply the store's results. `syncPlease` shows that the engine asks for the
+/// log again.
 @Suite struct `An engine with commits that it cannot apply` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -123,6 +127,7 @@ import Testing
             retries.append(second)
             for _ in 0..<3 { _ = harness.ingest(id, message, failure) }
         }
+        // The pause doubles from 1 s. It is capped at 10 s unless the disk itself has failed.
         let later: [Int] = isDisk ? [31, 63] : [25, 35, 45, 55, 65]
         #expect(retries == [1, 3, 7, 15] + later)
 

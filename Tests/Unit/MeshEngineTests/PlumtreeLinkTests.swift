@@ -10,6 +10,8 @@ private let start = Instant(nanoseconds: 0)
 /// Wraps a mutating call, which `#expect` cannot make directly.
 private func value(_ result: Bool) -> Bool { result }
 
+/// In Plumtree broadcast, a link that delivers duplicates is pruned and then only announces
+/// commits. It is grafted back if an announced commit does not arrive another way in time.
 @Suite struct `A Plumtree link` {
     private let log = LogName(
         scope: Scope("a@all")!, author: Author(node: .zero, generation: WriterGeneration(1)))

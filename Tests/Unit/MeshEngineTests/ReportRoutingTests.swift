@@ -18,7 +18,7 @@ private final class ReportNetwork {
     private var ends: [String: [LinkID: (name: String, id: LinkID)]] = [:]
     /// The authors of the reports that each server has received, with repetitions.
     private(set) var received: [String: [String]] = [:]
-    /// The servers whose reports lack `_relay`, like those of release 0.2.0.
+    /// The servers that never decline relayed reports, like those of release 0.2.0.
     var old: Set<String> = []
 
     /// A site `pN` is a partition, and `p0` serves the site `s1`.
@@ -90,6 +90,9 @@ private final class ReportNetwork {
     }
 }
 
+/// When the centre is sharded into partitions, each central server's health report should reach
+/// those that need it exactly once. A third server relays it only if there is no direct link, or
+/// for a server of an older release.
 @Suite struct `Reports of partitions` {
     @Test(arguments: [2, 6])
     func `reach each other partition once, and only their own sites`(count: Int) throws {

@@ -11,6 +11,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// Each server floods a signed report of its health and record counts, from which others estimate
+/// its lag. The tests drive the engine of `own`, and play its store, a neighbour and the centre.
 @Suite struct `Server health reports` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -26,6 +28,7 @@ import Testing
         centre = mesh.identity("centre", site: "hq", central: true).certificate
     }
 
+    /// An encoded report of the neighbour, which has 10 orders and 3 menu records.
     private func bytes(
         _ counter: UInt64 = 1, _ change: (inout ServerReport.Content) -> Void = { _ in }
     ) -> [UInt8] {
@@ -77,6 +80,7 @@ import Testing
         var harness = EngineHarness(own)
         let (near, _) = harness.link(neighbour.certificate, dialled: true)
         var forged = bytes()
+        // This byte is part of the signed version counter.
         forged[45] ^= 1
         for _ in 0..<2 {
             #expect(harness.step(.message(near, reportMessage(forged))).closed.isEmpty)
@@ -149,6 +153,7 @@ import Testing
         _ = harness.step(counted([orders: 500, menu: 3]))
         #expect(status(harness).lag == nil)
         _ = harness.step(.message(near, reportMessage(bytes(), age: 2000)))
+        // The reported 10 orders are compared with the 14 of six seconds ago, not with the 500.
         #expect(harness.engine.reports.all.values.first?.lag == 4)
         #expect(status(harness).reportAge == .seconds(2))
         _ = harness.wait(100)

@@ -10,6 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A revocation is a signed document that expels a server, for example a stolen one. `own` and
+/// `peer` are in one site, and `third` is the central server.
 @Suite struct `An engine that learns of a revocation` {
     private let mesh: TestMesh
     private let own: Certificate

@@ -24,6 +24,9 @@ extension [Effect] {
     }
 }
 
+/// A bounded counter's value is divided among servers as rights to decrement it, so that it cannot
+/// fall below its floor during a network partition. A server that lacks rights requests them from
+/// another. The tests drive one engine, and `message` is a request for three units.
 @Suite struct `Rights to decrement a bounded counter` {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity
@@ -146,6 +149,7 @@ extension [Effect] {
 
     @Test func `stay released until their server has caught up, however long that takes`() throws {
         var harness = harness()
+        // An operator has released the neighbour's rights to the site while it was switched off.
         _ = harness.step(.rightsChanged(.released([neighbour.certificate.node])))
         let (id, _) = harness.link(neighbour.certificate, dialled: false)
         func ends(within seconds: Int) -> Bool {

@@ -11,6 +11,9 @@ import Testing
 
 @testable import MeshEngine
 
+/// A site's seed address may be a load balancer in front of several central servers, and its LAN
+/// may have no multicast. These tests check that its servers still reach a working central server,
+/// and learn each other's addresses through the centre.
 @Suite struct SeedRouteTests {
     private let mesh: TestMesh
     private let seed: Address = "h:7374"
@@ -42,6 +45,7 @@ import Testing
                 times.append(second)
             }
         }
+        // The first redials come quickly, and later ones back off.
         #expect(wan == .broken ? times.count { $0 < 28 } >= 4 && times.count < 25 : times.isEmpty)
     }
 

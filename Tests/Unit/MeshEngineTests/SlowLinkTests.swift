@@ -11,6 +11,8 @@ import Testing
 @testable import MeshEngine
 @testable import MeshLink
 
+/// On a slow WAN link one message can take minutes. The link must not time out meanwhile, send data
+/// twice, or let one scope's backlog block the others.
 @Suite struct `A slow link` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -77,6 +79,7 @@ import Testing
     }
 
     @Test func `treats only the turns that open a round as ordering barriers`() {
+        // A barrier is a message that may not overtake the commits queued before it.
         let summary = SyncTurn([.summary([], .all)]).encoded
         let scopes = SyncTurn([.scopes([])]).encoded
         let inStep = SyncTurn([.inSync([])]).encoded
@@ -91,6 +94,7 @@ import Testing
         var harness = EngineHarness(own)
         let (id, _) = harness.link(centre, dialled: false, wireVersion: version)
         _ = harness.step(.message(id, LinkMessage.metered.encoded))
+        // A metered link may be silent for 180 s, and any other for 20 s.
         let (early, late) = (harness.wait(170), harness.wait(15))
         #expect(early.closed.isEmpty == (version == 2))
         #expect(late.closed.contains(id))

@@ -10,6 +10,7 @@ import Testing
 
 @testable import MeshEngine
 
+/// A write that the centre has not confirmed is at first in transit, and later a health issue.
 @Suite struct `An unconfirmed write` {
     @Test(arguments: [(14, false), (15, true)])
     func `counts as stalled after 15 seconds`(seconds: Int, isStalled: Bool) throws {

@@ -26,6 +26,9 @@ private func outcome(
     return outcome
 }
 
+/// In an anti-entropy round, two peers exchange digests in *turns*, send what the other lacks, and
+/// finish with `syncEnd`. These suites step each end's state machine alone, with made-up results
+/// from the store.
 @Suite struct `The initiator of anti-entropy` {
     private var initiator = SyncInitiator(now: start)
     private var random = SeededGenerator(seed: 1)

@@ -9,6 +9,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// An enrolment ticket admits one server, so a second user means that it was copied. `first` and
+/// `second` are different nodes with the same ticket, and `own` is a server that meets both.
 @Suite struct `A reused enrolment ticket` {
     private let mesh: TestMesh
     private let own: Certificate

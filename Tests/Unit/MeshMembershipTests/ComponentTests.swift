@@ -39,6 +39,9 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     return table
 }
 
+/// The suites in this file test each part of the SWIM membership protocol alone. A *presence* is a
+/// node's signed statement that it is alive, a *vouch* states that its signer reaches a node of
+/// another site, and `away` is SWIM's dead.
 @Suite struct `The member table` {
     @Test func `keeps its indexes consistent with a member's state`() {
         var table = makeTable()

@@ -18,6 +18,9 @@ private func key(_ number: UInt8) -> SigningKey { SigningKey(seed: Blake2b.hash(
 
 private let mesh: MeshID = TestMesh.bytes(9, 9)
 
+/// The suites in this file test the small state machines of SWIM and Lifeguard, without a network.
+/// A *presence* is a node's signed statement that it is alive, a *vouch* states that its signer
+/// reaches a node of another site, and `away` is SWIM's dead.
 @Suite struct `A suspicion` {
     private func timeout(_ accusers: [ShortID], witnesses: Int) -> Duration {
         var suspicion = Suspicion()

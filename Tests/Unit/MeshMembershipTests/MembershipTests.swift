@@ -6,6 +6,9 @@ import MeshMembership
 import MeshTesting
 import Testing
 
+/// Runs the SWIM membership protocol on numbered hosts in a simulated network. It must detect real
+/// failures quickly, and never declare a running member `away` (SWIM's dead). A presence is a
+/// member's signed statement of its own status; the tests forge one by signing it for another mesh.
 @Suite struct `Members of a site` {
     @Test(arguments: 0..<10)
     func `detect a crash within three seconds, and a restart within one`(seed: UInt64) {
@@ -379,6 +382,8 @@ import Testing
     func `is refused with too many rumours, and has rumours of unknown kinds skipped`()
         throws
     {
+        // This is a ping's header. A count follows, and then each rumour's tag, length and body.
+        // The tag 99 is unknown, and 2 is an accusation, for which three bytes are too short.
         let head: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]
         #expect(throws: WireError.tooLong("rumours", 65, limit: 64)) {
             try ProbeMessage(decoding: head + [65])

@@ -3,6 +3,8 @@
 import MeshMembership
 import Testing
 
+/// A member that can send but not receive is useless, so its own traffic must not keep it alive in
+/// the failure detector. In each test, host 0 observes the faulty host 1 in a simulated network.
 @Suite struct `A one-way link` {
     @Test(arguments: 0..<20)
     func `does not end a suspicion with the suspect's own pings`(seed: UInt64) {

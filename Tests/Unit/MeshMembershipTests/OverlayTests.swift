@@ -6,6 +6,7 @@ import Testing
 
 @testable import MeshMembership
 
+/// In a large site, each member links only with its two neighbours on each of four hash rings.
 @Suite struct `The rings of a large site` {
     private func node(_ number: Int) -> NodeID {
         TestMesh.bytes(UInt8(number & 255), UInt8(number >> 8))

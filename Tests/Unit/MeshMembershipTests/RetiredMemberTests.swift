@@ -4,6 +4,8 @@ import MeshCore
 import MeshMembership
 import Testing
 
+/// A replaced server counts as having left, and is reinstated if its replacement gives up the name.
+/// Host 0 retires and reinstates host 2, first while that runs and then while it is down.
 @Suite struct `A member that was retired because another node took its name` {
     @Test func `is alive once reinstated if it is running, and otherwise after its restart`() {
         var site = VirtualSite(seed: 11)

@@ -230,6 +230,7 @@ struct VirtualSite {
             switch effect {
             case .datagram(let address, let datagram):
                 datagrams += 1
+                // The Ethernet, IPv4 and UDP headers take 42 bytes.
                 bytes += datagram.count + 42
                 guard let to = host(address), !isBlocked(from, to),
                     Double(random.next() >> 11) / Double(1 << 53) >= loss

@@ -11,6 +11,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// Tests, without an engine, the components that establish which other servers store a write. The
+/// fixture `f` is a server of the site s1. Its links go to that site by default; hq is the centre.
 @Suite struct `The durability components` {
     private let f: Fixture
 

@@ -12,6 +12,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// Tests clock checks and health reports without an engine. The fixture `f` is a server of the site
+/// s1, and hq is the centre. Clocks are in milliseconds, so 601_000 is ten minutes ahead of 1000.
 @Suite struct `The health components` {
     private let f: Fixture
 
@@ -32,7 +34,7 @@ import Testing
     }
 
     @Test(arguments: [0, 60])
-    func `serve no time from a centre that the first site to return contradicts`(after seconds: Int)
+    func `withhold a centre's disputed time until a second site settles it`(after seconds: Int)
     {
         let centre = f.mesh.identity("c", site: "hq", central: true).certificate
         f.links = LinkTable(own: centre, limits: EngineLimits())

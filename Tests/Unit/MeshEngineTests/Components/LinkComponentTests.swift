@@ -12,6 +12,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// Tests, without an engine, the components that open, monitor and close links. The fixture `f` is
+/// a server of the site s1. Its links go to that site by default; hq is the centre.
 @Suite struct `The link components` {
     private let f: Fixture
 

@@ -10,6 +10,9 @@ import Testing
 
 @testable import MeshEngine
 
+/// The suites in this file test the parts of replication without an engine. The fixture `f` is a
+/// server of the site s1, and hq is the centre. Broadcast follows Plumtree: an eager link carries
+/// new commits, and a lazy (pruned) one only announces them.
 @Suite struct `The broadcast component` {
     private let f: Fixture
     private var broadcast = Broadcast(limits: EngineLimits(), tuning: EngineTuning())

@@ -10,6 +10,8 @@ import Testing
 
 @testable import MeshEngine
 
+/// Tests, without an engine, the components that admit peers and guard their escrowed storage keys.
+/// The fixture `f` is a server of the site s1. An enrolment ticket may admit only one node.
 @Suite struct `The trust components` {
     private let f: Fixture
 
@@ -56,6 +58,7 @@ import Testing
         let link = f.link()
         var credentials = CredentialExchange(limits: EngineLimits())
         credentials.add(link, &f.out)
+        // A new link has a quota of two, of which the peer's own certificate has used one.
         for _ in 0..<3 { credentials.receive(certificate: [1], on: link.id, &f.out) }
         #expect(f.effects().count == 2 && f.out.counters[.certificateUnasked] == 2)
     }
