@@ -172,7 +172,7 @@ struct HTTPConnection: Sendable {
         }
         if let partition { headers.add(name: "Mesh-Partition", value: partition) }
         for (name, value) in call.headers { headers.add(name: name, value: value) }
-        if call.isRetry || (call.idempotencyKey != nil && attempts?.mayHaveLanded == true) {
+        if call.isRetry || (call.idempotencyKey != nil && attempts?.mayBeApplied == true) {
             headers.add(name: "Mesh-Retry", value: "true")
         }
         let throttle = ReadThrottle()

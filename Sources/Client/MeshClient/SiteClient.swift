@@ -81,7 +81,7 @@ public actor SiteClient {
     ) async throws -> WriteView {
         let attempts: WriteAttempts = WriteAttempts(repeating: key)
         let isInDoubt: @Sendable (any Error) -> Bool = { error in
-            attempts.mayHaveLanded && (error as? Problem)?.coversEarlierAttempts != true
+            attempts.mayBeApplied && (error as? Problem)?.coversEarlierAttempts != true
         }
         do {
             return try await run(
@@ -125,7 +125,7 @@ public actor SiteClient {
                         outdated = problem
                         continue
                     }
-                    if advice == .later, error is Problem || attempts.mayHaveLanded {
+                    if advice == .later, error is Problem || attempts.mayBeApplied {
                         mayBeOverruled = true
                     }
                     if advice == .final {

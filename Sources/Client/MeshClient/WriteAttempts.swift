@@ -39,7 +39,7 @@ final class WriteAttempts: Sendable {
 
     var key: String { state.withLock { $0.key } }
     /// Whether an attempt may have been applied, in which case the next must send `Mesh-Retry`.
-    var mayHaveLanded: Bool { state.withLock { $0.unanswered > 0 } }
+    var mayBeApplied: Bool { state.withLock { $0.unanswered > 0 } }
     var isUndecided: Bool { state.withLock { $0.isUndecided } }
 
     func recordSending(key: String) {

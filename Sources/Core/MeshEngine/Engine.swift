@@ -113,7 +113,8 @@ package struct Engine {
         case .networkChanged: networkChanged(now)
 
         case .committed(let messages): for message in messages { committed(message, now) }
-        case .ingested(let id, let ticket, let outcome): ingested(ticket, outcome, on: id, now: now)
+        case .ingested(let id, let request, let outcome):
+            ingested(request, outcome, on: id, now: now)
         case .compared(let id, let session, let result): compared(session, result, on: id, now: now)
         case .chunk(let id, let chunk, let rest):
             if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
@@ -299,9 +300,9 @@ package struct Engine {
 
     /// Takes the store's result for a peer's commits. Their link may have closed in the meantime.
     private mutating func ingested(
-        _ ticket: IngestTicket, _ outcome: IngestOutcome, on id: LinkID, now: Instant
+        _ request: IngestRequest, _ outcome: IngestOutcome, on id: LinkID, now: Instant
     ) {
-        let (message, link) = (ticket.message, links[id])
+        let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.stored(message, outcome: outcome, from: id, links: links, now: now, &out)
         ackResponder.stored(
@@ -310,7 +311,7 @@ package struct Engine {
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.stored(message.log, outcome, from: id, links: links, now: now)
         let isSettled: Bool = replicator.settle(
-            ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
+            request, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
             credentials: &credentials, now: now, &out)
         guard isSettled else { return }
         if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }

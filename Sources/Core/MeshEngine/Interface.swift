@@ -65,7 +65,7 @@ package enum Input: Sendable {
 
     // MARK: Responses of the store
 
-    case ingested(LinkID, IngestTicket, IngestOutcome)
+    case ingested(LinkID, IngestRequest, IngestOutcome)
     /// The store has computed one turn of an anti-entropy round.
     case compared(LinkID, SyncSession, SyncTurnResult)
     /// The store has read part of a stream of commits.
@@ -188,7 +188,7 @@ package struct LinkOrigin: Sendable {
 }
 
 /// A peer's message on its way through the store.
-package struct IngestTicket: Sendable {
+package struct IngestRequest: Sendable {
     /// What the store is given. A parked message keeps the results of its verification here.
     package var received: ReceivedCommits
     /// The encoded size, which is returned to the peer as flow-control credit.
@@ -218,7 +218,7 @@ package enum Effect: Sendable {
     case beacon(counter: UInt64)
 
     /// The store verifies and applies a peer's commits. The response is `ingested`.
-    case ingest(LinkID, IngestTicket)
+    case ingest(LinkID, IngestRequest)
     /// The store gives a peer rights to a bounded counter. The response is `transferred`.
     case transfer(LinkID, RightsRequest)
     /// The store's directory of the holders of rights has to change before the next effect.

@@ -116,7 +116,7 @@ package struct KeySearch: Sendable {
         // A central server that does not serve this site gets no request. It sends a referral.
         guard peer.ticket.escrowsKey(of: own.ticket) else { return [] }
         switch goal {
-        case .key(let name): return [.send(id, .wantKey(name))]
+        case .key(let keyID): return [.send(id, .wantKey(keyID))]
         case .escrow(let key): return [.send(id, .deposit(key))]
         }
     }
@@ -141,8 +141,8 @@ package struct KeySearch: Sendable {
         case (.referral(let list), _):
             follow(list, now: connection.since)
             return [.close(id)]
-        case (.key(let key), .key(let name)) where StorageCipher.keyID(of: key) == name,
-            (.deposited(let name), .escrow(let key)) where StorageCipher.keyID(of: key) == name:
+        case (.key(let key), .key(let keyID)) where StorageCipher.keyID(of: key) == keyID,
+            (.deposited(let keyID), .escrow(let key)) where StorageCipher.keyID(of: key) == keyID:
             // The peer may have been revoked since it connected.
             guard own.isApproved, !revoked.contains(connection.certificate.node) else { return [] }
             isDone = true

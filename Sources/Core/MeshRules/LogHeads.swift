@@ -8,21 +8,23 @@ package import MeshCore
 /// cache. The head that changed last is kept apart, so that moving it copies none of the others.
 package struct LogHeads: Sendable {
     private var others: [WriterGeneration: LogHead]
-    private var latest: (life: WriterGeneration, head: LogHead?)?
+    private var latest: (generation: WriterGeneration, head: LogHead?)?
 
     init(_ heads: [WriterGeneration: LogHead]) { others = heads }
 
     /// Every head. This may copy them.
     package var all: [WriterGeneration: LogHead] {
         var all: [WriterGeneration: LogHead] = others
-        if let latest { all[latest.life] = latest.head }
+        if let latest { all[latest.generation] = latest.head }
         return all
     }
 
     package subscript(generation: WriterGeneration) -> LogHead? {
-        get { latest?.life == generation ? latest?.head : others[generation] }
+        get { latest?.generation == generation ? latest?.head : others[generation] }
         set {
-            if let latest, latest.life != generation { others[latest.life] = latest.head }
+            if let latest, latest.generation != generation {
+                others[latest.generation] = latest.head
+            }
             latest = (generation, newValue)
         }
     }

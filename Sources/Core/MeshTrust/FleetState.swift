@@ -99,5 +99,5 @@ package struct FleetState: Equatable, Sendable {
 
 extension Scope {
     /// Whether the audience is a group, so that fleet changes decide who replicates the scope.
-    package var isOfGroup: Bool { if case .group = audience { true } else { false } }
+    package var hasGroupAudience: Bool { if case .group = audience { true } else { false } }
 }

@@ -41,12 +41,12 @@ package struct Inventory: Sendable {
     /// Whether any list contains the commit, so that it remains valid.
     package func lists(_ commit: Digest) -> Bool {
         let truncated = Self.prefix(commit)
-        return lists.contains { Self.isListed(truncated, $0) }
+        return lists.contains { Self.binarySearch(truncated, $0) }
     }
 
     private static func prefix(_ id: Digest) -> [UInt8] { Array(id.array.prefix(idByteCount)) }
 
-    private static func isListed(_ id: [UInt8], _ list: [UInt8]) -> Bool {
+    private static func binarySearch(_ id: [UInt8], _ list: [UInt8]) -> Bool {
         func entry(_ index: Int) -> ArraySlice<UInt8> {
             list[(index * idByteCount)..<((index + 1) * idByteCount)]
         }

@@ -77,7 +77,7 @@ package struct PartitionMap: Equatable, Sendable {
     }
 
     /// Whether a server of `site` has to involve other partitions to see every site.
-    package func isDivided(from site: String) -> Bool {
+    package func needsOtherPartitions(from site: String) -> Bool {
         isPartitioned && shares.contains { $0.owner != site }
     }
 }

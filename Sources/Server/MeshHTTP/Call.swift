@@ -57,7 +57,7 @@ struct Call: Sendable {
             .map(String.init) ?? []
     }
 
-    func accepts(_ type: String) -> Bool { Accept.lists(type, in: request.headers[.accept]) }
+    func accepts(_ type: String) -> Bool { Accept.includes(type, in: request.headers[.accept]) }
 
     /// Whether the client has asked for a short response (RFC 7240, §4.2).
     var prefersMinimal: Bool {

@@ -26,7 +26,9 @@ struct DiskGate: Sendable {
         _ result: HandlerResult, as kind: DiskWaiters.Kind, reply: @escaping HandlerResult.Reply
     ) {
         let waiters: DiskWaiters = disk.waiters
-        let entered: DiskWaiters.Ticket? = waiters.enter(kind) { error in reply { throw error } }
+        let entered: DiskWaiters.RequestHandle? = waiters.enter(kind) { error in
+            reply { throw error }
+        }
         guard let ticket = entered else { return }
         Task(executorPreference: disk.readers) {
             guard waiters.isWaiting(ticket) else {

@@ -27,7 +27,7 @@ final class ResponseCache: Sendable {
         /// Nil while the response is being built.
         var cost: Duration?
         let response: Task<Response, any Error>
-        let codedBodies = CompressedBodies()
+        let compressedBodies = CompressedBodies()
     }
 
     private struct Round {
@@ -93,7 +93,7 @@ final class ResponseCache: Sendable {
             round?.entries[key]?.cost = stored.cost ?? .now - stored.began
         }
         var response = try result.get()
-        response.compressedBodies = entry.codedBodies
+        response.compressedBodies = entry.compressedBodies
         response.headers[FieldName("Age")] = "\((ContinuousClock.now - began).components.seconds)"
         return response
     }

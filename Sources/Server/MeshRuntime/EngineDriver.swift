@@ -73,7 +73,7 @@ package struct EngineDriver {
         case .dial(let address, let avoided): host.dial(address, avoiding: avoided)
         case .datagram(let address, let bytes): host.send(datagram: bytes, to: address)
         case .beacon(let counter): host.sendBeacon(counter: counter)
-        case .ingest(let link, let ticket): requests.ingest(ticket, from: link)
+        case .ingest(let link, let incoming): requests.ingest(incoming, from: link)
         case .store(let request): requests.add(request)
         case .transfer(let link, let request):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in

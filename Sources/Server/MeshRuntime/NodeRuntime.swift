@@ -73,7 +73,7 @@ package final class NodeRuntime: Sendable {
             scheduler.post(.revoked(revocations))
             host.revoked(revocations)
         }
-        observers.rightsReleased = { [scheduler] in scheduler.post(.rightsChanged($0)) }
+        observers.rightsChanged = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         observers.fleetChanged = { [scheduler] state in
             scheduler.post(.fleet(state))
             host.fleetChanged(state)

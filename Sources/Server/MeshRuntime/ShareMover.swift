@@ -46,8 +46,8 @@ final class ShareMover: Sendable {
             !$0.isWithOwner && ($0.holder == own || $0.giver == own)
         }
         if isInvolved { return true }
-        let name: UInt64 = CounterCell.Transfer.shortID(of: own)
-        let found = try store.rights.countCounters(by: [name: name], examining: Self.examinedMax)
+        let ownID: UInt64 = CounterCell.Transfer.shortID(of: own)
+        let found = try store.rights.countCounters(by: [ownID: ownID], examining: Self.examinedMax)
         return !found.counts.isEmpty || !found.isComplete
     }
 

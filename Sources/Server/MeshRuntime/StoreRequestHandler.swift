@@ -34,14 +34,14 @@ package struct StoreRequestHandler {
         case .verifyRevocation(let link, let bytes):
             return .revocationVerified(link, isValid: revoke(bytes))
         case .escrowKey(let link, let node, let key):
-            let name: Digest? = store.attempt("save a peer's escrowed key") {
+            let keyID: Digest? = store.attempt("save a peer's escrowed key") {
                 try store.escrowedKeys.save(key, of: node)
                 return StorageCipher.keyID(of: key)
             }
-            return .keyEscrowed(link, name)
-        case .findEscrowedKey(let link, let node, let name):
+            return .keyEscrowed(link, keyID)
+        case .findEscrowedKey(let link, let node, let keyID):
             let key = store.attempt("read a peer's escrowed key") {
-                try store.escrowedKeys.key(name, of: node)
+                try store.escrowedKeys.key(keyID, of: node)
             }
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):

@@ -18,7 +18,7 @@ internal import Synchronization
 final class StoreRequestQueue: Sendable {
     private struct Ingest {
         let link: LinkID
-        var ticket: IngestTicket
+        var incoming: IngestRequest
         var isVerified: Bool = false
     }
 
@@ -44,7 +44,7 @@ final class StoreRequestQueue: Sendable {
             for work in next {
                 guard bytes < transactionBytes, case .ingest(let ingest) = work else { break }
                 ingests.append(ingest)
-                for commit in ingest.ticket.message.commits {
+                for commit in ingest.incoming.message.commits {
                     bytes += commit.records.reduce(0) { $0 + $1.count }
                 }
             }
@@ -91,17 +91,17 @@ final class StoreRequestQueue: Sendable {
         (self.writer, self.scheduler) = (writer, scheduler)
     }
 
-    func ingest(_ ticket: IngestTicket, from link: LinkID) {
+    func ingest(_ incoming: IngestRequest, from link: LinkID) {
         guard store.suspension == nil else {
-            scheduler.post(.ingested(link, ticket, .unavailable))
+            scheduler.post(.ingested(link, incoming, .unavailable))
             return
         }
-        let work: Work = .ingest(Ingest(link: link, ticket: ticket))
+        let work: Work = .ingest(Ingest(link: link, incoming: incoming))
         guard enqueue(work, for: link, limit: .max) else { return }
         // The queue was empty, so this only verifies and submits this one message.
         let isLarge: Bool =
-            ticket.message.commits.count > Self.inlineMax.commits
-            || ticket.byteCount > Self.inlineMax.bytes
+            incoming.message.commits.count > Self.inlineMax.commits
+            || incoming.byteCount > Self.inlineMax.bytes
         scheduler.runStoreWork(mayBlock: isLarge) { self.run() }
     }
 
@@ -154,21 +154,21 @@ final class StoreRequestQueue: Sendable {
     private func verified(_ ingests: [Ingest]) -> [Ingest] {
         ingests.map { ingest in
             if ingest.isVerified { return ingest }
-            let start: UInt64 = state.withLock { $0.plan.start(of: ingest.ticket.message) }
-            var ticket: IngestTicket = ingest.ticket
-            ticket.received.verifyAhead(after: start, in: store.identity.root.meshID)
-            return Ingest(link: ingest.link, ticket: ticket, isVerified: true)
+            let start: UInt64 = state.withLock { $0.plan.start(of: ingest.incoming.message) }
+            var incoming: IngestRequest = ingest.incoming
+            incoming.received.verifyAhead(after: start, in: store.identity.root.meshID)
+            return Ingest(link: ingest.link, incoming: incoming, isVerified: true)
         }
     }
 
     private func submit(_ ingests: [Ingest]) {
-        writer.ingest(ingests.map(\.ticket.received)) { [self] result in
+        writer.ingest(ingests.map(\.incoming.received)) { [self] result in
             let outcomes: [IngestOutcome] =
                 store.attempt("store a peer's commits", result.get)
                 ?? ingests.map { _ in .unavailable }
             for (ingest, outcome) in zip(ingests, outcomes) {
-                state.withLock { $0.plan.note(outcome, of: ingest.ticket.message) }
-                scheduler.post(.ingested(ingest.link, ingest.ticket, outcome))
+                state.withLock { $0.plan.note(outcome, of: ingest.incoming.message) }
+                scheduler.post(.ingested(ingest.link, ingest.incoming, outcome))
             }
             let isBusy: Bool = state.withLock { state in
                 state.isBusy = !state.isStopped && state.count > 0

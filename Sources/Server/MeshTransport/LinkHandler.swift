@@ -311,7 +311,7 @@ final class LinkHandler: ChannelDuplexHandler {
 
     /// Drops queued messages, and keeps incomplete incoming ones for the peer's next link.
     private func retireMultiplexer() {
-        guard let peer, let remainder = multiplexer?.remainder else { return }
+        guard let peer, let remainder = multiplexer?.blocksToRetain else { return }
         shared.retained.withLock { $0.keep(remainder, of: peer) }
         multiplexer = nil
         isClosing = true

@@ -60,7 +60,7 @@ package struct DataDirectory: Sendable {
     /// A value that survives a reboot but changes when the directory is copied. It has the
     /// database's inode and, because inodes are reused, the change time of the certificate, which
     /// only an approval rewrites. Key files would not do, since a service manager may hold them.
-    package func copyDescription() throws -> String {
+    package func copyFingerprint() throws -> String {
         var (records, certificate) = (stat(), stat())
         guard stat(database, &records) == 0, stat(file("certificate"), &certificate) == 0 else {
             throw DirectoryError.unusable(

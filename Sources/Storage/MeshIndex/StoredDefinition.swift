@@ -36,8 +36,8 @@ package enum StoredDefinition {
         guard Name.isValidNamespace(namespace), let baseline = try document(namespace, store) else {
             return nil
         }
-        let whole = try document(fullKey(namespace), store)
-        return whole?.baseline == baseline ? whole : baseline
+        let full = try document(fullKey(namespace), store)
+        return full?.baseline == baseline ? full : baseline
     }
 
     /// The namespaces that have a definition.
@@ -50,8 +50,8 @@ package enum StoredDefinition {
     package static func documents(
         of definition: IndexDefinition?, for namespace: String
     ) -> [(name: String, document: [UInt8]?)] {
-        let whole = definition == definition?.baseline ? nil : definition
-        return [(namespace, definition?.baseline.encoded), (fullKey(namespace), whole?.encoded)]
+        let full = definition == definition?.baseline ? nil : definition
+        return [(namespace, definition?.baseline.encoded), (fullKey(namespace), full?.encoded)]
     }
 
     private static func fullKey(_ namespace: String) -> String { namespace + "/2" }

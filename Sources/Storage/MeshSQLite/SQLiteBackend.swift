@@ -33,7 +33,7 @@ package struct SQLiteBackend: StorageBackend {
             path: request.directory.database, identity: request.identity, cipher: request.cipher,
             host: host, notify: notify
         ) { records, notes in
-            let copy: String = try request.directory.copyDescription()
+            let copy: String = try request.directory.copyFingerprint()
             let store = try Store(
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,

@@ -33,7 +33,7 @@ struct ScopeImport {
         for commit in commits {
             let records = try records(of: commit)
             guard let last = records.last?.dot,
-                let run = translation.run(
+                let run = translation.convert(
                     records, after: previous[last.author], in: scope, policy: policyID,
                     merge: policy.merge)
             else { continue }

@@ -41,7 +41,7 @@ struct Translation {
     }
 
     /// Converts consecutive live records of one log. `previous` is the last one already converted.
-    func run(
+    func convert(
         _ records: [LegacyRecord], after previous: Dot?, in scope: Scope, policy: PolicyID,
         merge: MergeKind
     ) -> CommitsMessage? {

@@ -12,7 +12,7 @@ package struct IssuedTicket {
     package let node: String
 
     /// The hash of the signed ticket. Unlike the serial, a thief of the enrol key cannot reuse it.
-    package let document: Digest?
+    package let ticketHash: Digest?
 
     /// A short name for display, taken from the random end of the serial.
     package var name: String { Hex.encode(serial.suffix(6)) }
@@ -20,14 +20,14 @@ package struct IssuedTicket {
     /// The entry as a line of the log.
     package var line: String {
         "\(Hex.encode(serial)) \(created) \(site) \(node)"
-            + (document.map { " \($0)" } ?? "")
+            + (ticketHash.map { " \($0)" } ?? "")
     }
 
     package init(_ ticket: Ticket) {
         serial = ticket.serial
         created = ticket.serial.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
         (site, node) = (ticket.site, ticket.node)
-        document = Allowlist.entry(of: ticket.body, for: .ticket)
+        ticketHash = Allowlist.entry(of: ticket.body, for: .ticket)
     }
 
     package init?(line: Substring) {
@@ -39,6 +39,6 @@ package struct IssuedTicket {
         (site, node) = (String(parts[2]), String(parts[3]))
         let hash = parts.count == 5 ? Hex.decode(String(parts[4])).flatMap { Digest($0) } : nil
         guard parts.count == 4 || hash != nil else { return nil }
-        document = hash
+        ticketHash = hash
     }
 }

@@ -153,7 +153,7 @@ struct StreamReader {
                 chunk.rest = .dots(log.scope, log.author, SyncPart.entries(wanted))
                 break
             }
-            guard let stored = try snapshot.commit(of: log, holding: sequence) else {
+            guard let stored = try snapshot.commit(of: log, containing: sequence) else {
                 wanted.removeFirst()
                 continue
             }
@@ -172,7 +172,7 @@ struct StreamReader {
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
         for sequence in sequences.prefix(StoreLimits.commitsPerRead) {
-            if let stored = try snapshot.commit(of: log, holding: sequence) {
+            if let stored = try snapshot.commit(of: log, containing: sequence) {
                 chunk.messages.append(backfill(log, try load(stored, keeping: wanted)))
             } else if let end = try snapshot.end(of: log), end.header.range.contains(sequence) {
                 // All its records are superseded, so only the header is stored.
@@ -203,7 +203,7 @@ struct StreamReader {
     private func forkProof(before loser: CommitsMessage) throws -> [CommitsMessage] {
         let log = loser.log
         guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
-            let first = try snapshot.commit(of: log, holding: 1),
+            let first = try snapshot.commit(of: log, containing: 1),
             let end = try snapshot.end(of: log)
         else { return [] }
         var ends = headerOnly(log, first.header, signature: first.signature).commits

@@ -101,7 +101,7 @@ package protocol RecordSnapshot: RecordIndex {
     ) throws -> (commits: [HeldCommit], next: UInt64?)
 
     /// The commit that contains a sequence number, without its rows.
-    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit?
+    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit?
 
     /// Records of a range of a log, ascending.
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow]

@@ -18,7 +18,7 @@ package struct StoreObservers: Sendable {
     /// Corrupt records were removed, and should be fetched from peers.
     package var corruptionFound: @Sendable () -> Void = {}
     /// The rights to decrement bounded counters were moved, withheld or confirmed.
-    package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
+    package var rightsChanged: @Sendable (RightsDirectory.Update) -> Void = { _ in }
     /// The disk failed; no further write will be acknowledged.
     package var failed: @Sendable (StoreError) -> Void = { _ in }
     /// An operation failed that has no caller to return its error to. The store keeps running.

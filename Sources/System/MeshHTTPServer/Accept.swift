@@ -3,7 +3,7 @@
 /// Parses `Accept` and `Accept-Encoding` (RFC 9110, §12.5).
 package enum Accept {
     /// Whether the header names the type explicitly, with a weight above zero.
-    package static func lists(_ type: String, in field: String?) -> Bool {
+    package static func includes(_ type: String, in field: String?) -> Bool {
         guard let field else { return false }
         return field.split(separator: ",").contains { range in
             let parts = range.split(separator: ";").map { trimmed($0).lowercased() }

@@ -18,7 +18,7 @@ enum ContentCoding: String, CaseIterable {
     /// The best coding that the client accepts, if any.
     static func accepted(by request: Request) -> Self? {
         let field = request.headers[.acceptEncoding]
-        return allCases.first { Accept.lists($0.rawValue, in: field) }
+        return allCases.first { Accept.includes($0.rawValue, in: field) }
     }
 }
 

@@ -272,7 +272,7 @@ final class DictionarySnapshot: RecordSnapshot {
         return (all, all.count < limit ? nil : all.last?.header.last)
     }
 
-    func commit(of log: LogName, holding sequence: UInt64) -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) -> HeldCommit? {
         commits(log, [sequence...sequence]).first
     }
 

@@ -70,10 +70,12 @@ extension SiteClient {
             try await withPair { first, second, token in
                 // A writer and a feed consumer both start with only the first server's URL.
                 let client = try SiteClient([first.url], token: token)
-                let board = try SiteClient([first.url], token: token)
+                let feedClient = try SiteClient([first.url], token: token)
                 let consumer = Task {
                     var seen: Set<String> = []
-                    for try await case .change(let record) in board.changes(namespace: "orders") {
+                    for try await case .change(let record) in feedClient.changes(
+                        namespace: "orders")
+                    {
                         seen.insert(record.key)
                         if seen.count == 40 { break }
                     }
@@ -91,7 +93,7 @@ extension SiteClient {
                 try await eventually("the second server has the orders") {
                     try await second.client(token: token).list("orders").records.count == 20
                 }
-                for site in [client, board] {
+                for site in [client, feedClient] {
                     try await eventually("the client has discovered the second server") {
                         await site.knowsAlternative(to: first.url)
                     }

@@ -14,11 +14,11 @@ import Testing
 @Suite struct `The centre's view of a site's connector` {
     private func server(
         _ site: String, state: Member.State = .alive, seconds: Int = 600,
-        troubles: [ServerReport.HealthCode] = []
+        codes: [ServerReport.HealthCode] = []
     ) -> ServerFacts {
         let status = ObservedServer(
             name: "a", site: site, state: state, inStateFor: .seconds(seconds),
-            lag: RecordLag(count: 0, age: .zero), healthCodes: troubles,
+            lag: RecordLag(count: 0, age: .zero), healthCodes: codes,
             report: ServerReport.Content())
         return ServerFacts(id: TestMesh.bytes(1, site.utf8.first ?? 0), status: status)
     }
@@ -38,7 +38,7 @@ import Testing
         #expect(issues(.connectorSilent, at: server("s1")) == [.connectorSilent])
         #expect(issues(.connectorSilent, at: server("s1", state: .away)).isEmpty)
         #expect(issues(.connectorSilent, at: server("s1", seconds: 59)).isEmpty)
-        #expect(issues(.connectorSilent, at: server("s1", troubles: [.unsent])).isEmpty)
+        #expect(issues(.connectorSilent, at: server("s1", codes: [.unsent])).isEmpty)
     }
 
     @Test func `counts a failure after a minute`() {

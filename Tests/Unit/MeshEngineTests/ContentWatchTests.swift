@@ -23,7 +23,7 @@ private struct Shop {
     /// The state at a moment when the shop serves 1.1 and reports this.
     mutating func state(
         at seconds: Int64, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0, reason: String = "",
-        isAble: Bool = true
+        canProgress: Bool = true
     ) -> ChannelHealth.State? {
         let (older, now) = (Self.release(1), Instant(nanoseconds: seconds * 1_000_000_000))
         let status = ChannelProgress(
@@ -34,7 +34,8 @@ private struct Shop {
         let channel = ContentWatch.Channel(
             "web", releases: [(older, [0]), (newer, openStages)], statuses: [member.node: status])
         watch.observe([channel], localTime: "2030-01-01T12:00", now: now)
-        return watch.channels(of: member, canProgress: isAble, upFor: nil, now: now).first?.state
+        return watch.channels(of: member, canProgress: canProgress, upFor: nil, now: now).first?
+            .state
     }
 }
 
@@ -45,7 +46,7 @@ private struct Shop {
     @Test func `gives a server a minute to hear of a release, unless it is unreachable`() {
         var shop = Shop()
         #expect(shop.state(at: 0, .active) == .updating)
-        #expect(shop.state(at: 1, .active, isAble: false) == .behind)
+        #expect(shop.state(at: 1, .active, canProgress: false) == .behind)
         #expect(shop.state(at: 59, .active) == .updating)
         #expect(shop.state(at: 60, .active) == .behind)
     }
@@ -81,7 +82,7 @@ private struct Shop {
         var shop = Shop()
         shop.newer.stages = [.sites(["pilot"]), .all]
         #expect(shop.state(at: 0, .held) == .held)
-        #expect(shop.state(at: 5000, .held, isAble: false) == .held)
+        #expect(shop.state(at: 5000, .held, canProgress: false) == .held)
         shop.openStages = [0, 1]
         #expect(shop.state(at: 5001, .held) == .updating)
         #expect(shop.state(at: 5061, .held) == .behind)
@@ -106,7 +107,7 @@ private struct Shop {
         shop.newer.activateAt = "2030-01-01T06:00"
         #expect(shop.state(at: 500_001, .ready) == .updating)
         #expect(shop.state(at: 530_000, .ready) == .updating)
-        #expect(shop.state(at: 530_001, .ready, isAble: false) == .unknown)
+        #expect(shop.state(at: 530_001, .ready, canProgress: false) == .unknown)
         #expect(shop.state(at: 600_000, .ready) == .behind)
     }
 }

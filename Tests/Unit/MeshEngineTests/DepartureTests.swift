@@ -17,7 +17,7 @@ import Testing
     private let own: Certificate
     private let peer: Certificate
     private let newPeer: Certificate
-    private let held = [Scope("prices@site/s1")!]
+    private let ownScopes = [Scope("prices@site/s1")!]
 
     init() throws {
         let mesh = try TestMesh()
@@ -66,7 +66,8 @@ import Testing
         var harness = EngineHarness(own)
         let (id, linked) = harness.link(peer, dialled: true)
         _ = try completeRound(&harness, id, linked + harness.wait(1))
-        let requested = harness.step(.handOver(scopes: held, isForced: false)) + harness.wait(1)
+        let requested =
+            harness.step(.handOver(scopes: ownScopes, isForced: false)) + harness.wait(1)
         #expect(requested.handedOver.isEmpty)
         #expect(try completeRound(&harness, id, requested).handedOver == [.to(peer.node)])
         #expect(harness.wait(20).handedOver.isEmpty)
@@ -79,7 +80,7 @@ import Testing
         var harness = EngineHarness(own)
         let (id, linked) = harness.link(peer, dialled: dialled)
         let early = try begin(&harness, id, dialled ? linked : nil)
-        _ = harness.step(.handOver(scopes: held, isForced: false))
+        _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
         let ended = harness.step(.compared(id, early, Self.inSync()))
         #expect(ended.handedOver.isEmpty)
         let later = ended + harness.wait(1)
@@ -91,7 +92,7 @@ import Testing
         var harness = EngineHarness(own)
         let (id, linked) = harness.link(peer, dialled: true)
         _ = try completeRound(&harness, id, linked)
-        let more = held + [Scope("prices@site/s2")!]
+        let more = ownScopes + [Scope("prices@site/s2")!]
         let requested = harness.step(.handOver(scopes: more, isForced: false)) + harness.wait(1)
         #expect(try completeRound(&harness, id, requested).handedOver.isEmpty)
     }
@@ -100,14 +101,15 @@ import Testing
     func `stays if no peer holds all its records, unless forced`(isForced: Bool) {
         var harness = EngineHarness(own)
         _ = harness.link(peer, dialled: false)
-        let response = harness.step(.handOver(scopes: held, isForced: isForced)) + harness.wait(20)
+        let response =
+            harness.step(.handOver(scopes: ownScopes, isForced: isForced)) + harness.wait(20)
         #expect(response.handedOver == [isForced ? .toNobody : .refused])
     }
 
     @Test func `announces its departure, and does not hand over to a departing peer`() throws {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(peer, dialled: false)
-        let effects = harness.step(.handOver(scopes: held, isForced: false))
+        let effects = harness.step(.handOver(scopes: ownScopes, isForced: false))
         #expect(effects.sent.contains { $0.id == id && $0.message == .leaving(true) })
         _ = harness.step(.message(id, LinkMessage.leaving(true).encoded))
         #expect(try completeRound(&harness, id, nil).handedOver.isEmpty)
@@ -130,7 +132,7 @@ import Testing
         // One window is compared before the handover starts, and the second is in progress.
         let first = try completeRound(&harness, id, next(linked), windows: 2)
         let old = try begin(&harness, id, next(first))
-        _ = harness.step(.handOver(scopes: held, isForced: false))
+        _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
         let ended = harness.step(.compared(id, old, Self.inSync(windows: 2)))
         #expect(ended.handedOver.isEmpty)
         let second = try completeRound(&harness, id, next(ended + harness.wait(1)), windows: 2)

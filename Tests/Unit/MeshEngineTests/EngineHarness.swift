@@ -53,8 +53,8 @@ struct EngineHarness {
         _ id: LinkID, _ message: CommitsMessage, _ outcome: IngestOutcome
     ) -> [Effect] {
         let bytes = LinkMessage.commits(message.encoded).encoded
-        guard let ticket = step(.message(id, bytes)).ingested.first else { return [] }
-        return step(.ingested(id, ticket, outcome))
+        guard let request = step(.message(id, bytes)).ingested.first else { return [] }
+        return step(.ingested(id, request, outcome))
     }
 
     /// The peer, which has dialled, begins an anti-entropy round.
@@ -111,8 +111,8 @@ extension [Effect] {
         compactMap { if case .store(.compare(_, let session, _)) = $0 { session } else { nil } }
             .first
     }
-    var ingested: [IngestTicket] {
-        compactMap { if case .ingest(_, let ticket) = $0 { ticket } else { nil } }
+    var ingested: [IngestRequest] {
+        compactMap { if case .ingest(_, let request) = $0 { request } else { nil } }
     }
 }
 

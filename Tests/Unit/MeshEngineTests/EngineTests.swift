@@ -131,12 +131,12 @@ import Testing
     {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(peer, dialled: false)
-        let ticket = try #require(
+        let request = try #require(
             harness.step(.message(id, LinkMessage.commits(try mesh.message(peer).encoded).encoded))
                 .ingested.first)
         var bad = IngestOutcome()
         bad.refusal = .badSignature
-        #expect(harness.step(.ingested(id, ticket, bad)).closed.isEmpty)
+        #expect(harness.step(.ingested(id, request, bad)).closed.isEmpty)
         let more = try mesh.message(peer)
         #expect(harness.ingest(id, more, bad).closed.isEmpty)
         #expect(harness.ingest(id, more, bad).closed == [id])

@@ -10,7 +10,7 @@ import MeshTrust
 import Testing
 
 private let key: Bytes32 = TestMesh.bytes(5, 5)
-private let name = StorageCipher.keyID(of: key)
+private let keyID = StorageCipher.keyID(of: key)
 
 /// A server that encrypts its records does not keep the key on its disk. It deposits the key with
 /// peers, and fetches it at each start. The three suites test the owner, the peer and the fetch. In
@@ -37,7 +37,7 @@ private let name = StorageCipher.keyID(of: key)
     @Test func `escrows its key only with neighbours and the centre`() {
         var harness = EngineHarness(own)
         _ = harness.step(.encrypted(under: StorageCipher(key)))
-        let receipt = LinkMessage.deposited(name).encoded
+        let receipt = LinkMessage.deposited(keyID).encoded
         for (peer, isCentre) in [(neighbour, false), (centre, true)] {
             let (id, effects) = harness.link(peer, dialled: true)
             #expect(effects.sent.map(\.message).contains(.deposit(key)))
@@ -86,9 +86,9 @@ private let name = StorageCipher.keyID(of: key)
         key stored: Bytes32? = key
     ) -> [LinkMessage] {
         let (id, _) = harness.link(certificate, dialled: false, host: host)
-        let effects = harness.step(.message(id, LinkMessage.wantKey(name).encoded))
+        let effects = harness.step(.message(id, LinkMessage.wantKey(keyID).encoded))
         let looksUp = effects.contains {
-            if case .store(.findEscrowedKey(id, certificate.node, name)) = $0 {
+            if case .store(.findEscrowedKey(id, certificate.node, keyID)) = $0 {
                 true
             } else {
                 false
@@ -107,11 +107,11 @@ private let name = StorageCipher.keyID(of: key)
         }
         #expect(isSaved)
         #expect(effects.sent.isEmpty)
-        #expect(harness.step(.keyEscrowed(id, name)).sent.map(\.message) == [.deposited(name)])
+        #expect(harness.step(.keyEscrowed(id, keyID)).sent.map(\.message) == [.deposited(keyID)])
         #expect(harness.step(.keyEscrowed(id, nil)).sent.isEmpty)
         for _ in 0..<9 { _ = harness.step(.message(id, LinkMessage.deposit(key).encoded)) }
         #expect(harness.engine.counters[.depositRefused] == 10 - UInt64(EscrowState.perLinkMax))
-        for _ in 0..<9 { _ = harness.step(.message(id, LinkMessage.wantKey(name).encoded)) }
+        for _ in 0..<9 { _ = harness.step(.message(id, LinkMessage.wantKey(keyID).encoded)) }
         #expect(harness.engine.counters[.keyWantedOverLimit] == 9 - UInt64(EscrowState.perLinkMax))
     }
 
@@ -177,7 +177,7 @@ private let name = StorageCipher.keyID(of: key)
     }
 
     @Test func `redials all candidates, and evicts the least recently seen`() {
-        var search = search(.key(name))
+        var search = search(.key(keyID))
         search.addCandidate(at: "c:1", now: now)
         #expect(search.tick(now) == [.dial("a:1"), .dial("b:1"), .dial("c:1")])
         #expect(search.tick(now.advanced(by: .seconds(1))).isEmpty)
@@ -194,14 +194,14 @@ private let name = StorageCipher.keyID(of: key)
     }
 
     @Test func `accepts only the key with the right hash, from an eligible peer`() {
-        var search = search(.key(name))
+        var search = search(.key(keyID))
         #expect(search.linkUp(LinkID(2), remote, now: now) == [.close(LinkID(2))])
-        #expect(search.linkUp(id, neighbour, now: now) == [.send(id, .wantKey(name))])
+        #expect(search.linkUp(id, neighbour, now: now) == [.send(id, .wantKey(keyID))])
         let invalid = LinkMessage.key(TestMesh.bytes(1, 1)).encoded
         #expect(search.receive(id, invalid).isEmpty)
         #expect(search.receive(id, [1, 2]).isEmpty)
         #expect(search.receive(LinkID(2), LinkMessage.key(key).encoded).isEmpty)
-        #expect(search.receive(id, LinkMessage.deposited(name).encoded).isEmpty)
+        #expect(search.receive(id, LinkMessage.deposited(keyID).encoded).isEmpty)
         let effects = search.receive(id, LinkMessage.key(key).encoded)
         #expect(effects == [.found(key), .send(id, .goodbye), .close(id)])
         #expect(search.tick(now.advanced(by: .seconds(60))).isEmpty)
@@ -212,11 +212,11 @@ private let name = StorageCipher.keyID(of: key)
         #expect(search.linkUp(id, neighbour, now: now) == [.send(id, .deposit(key))])
         #expect(search.receive(id, LinkMessage.deposited(TestMesh.bytes(1, 1)).encoded).isEmpty)
         #expect(search.receive(id, LinkMessage.key(key).encoded).isEmpty)
-        #expect(search.receive(id, LinkMessage.deposited(name).encoded).first == .found(key))
+        #expect(search.receive(id, LinkMessage.deposited(keyID).encoded).first == .found(key))
     }
 
     @Test func `continues after a refusal or timeout, and reports a refusal once`() {
-        var search = search(.key(name))
+        var search = search(.key(keyID))
         let refusal = LinkMessage.noKey(.needsApproval)
         let end: [KeySearch.Effect] = [.send(id, .goodbye), .close(id)]
         _ = search.linkUp(id, neighbour, now: now)
@@ -242,7 +242,7 @@ private let name = StorageCipher.keyID(of: key)
         _ = search.linkUp(id, neighbour, now: now)
         #expect(search.receive(id, LinkMessage.revocation([1]).encoded).isEmpty)
         #expect(search.receive(id, revocation(of: thief)) == [.close(LinkID(2))])
-        #expect(search.receive(LinkID(2), LinkMessage.deposited(name).encoded).isEmpty)
+        #expect(search.receive(LinkID(2), LinkMessage.deposited(keyID).encoded).isEmpty)
         #expect(search.linkUp(LinkID(3), thief, now: now) == [.close(LinkID(3))])
         #expect(search.receive(id, revocation(of: own)) == [.note(.revoked(reason: "stolen"))])
     }
@@ -254,7 +254,7 @@ private let name = StorageCipher.keyID(of: key)
             .approved(by: mesh.enrol, in: mesh.root.meshID)
         var search = search(.escrow(of: key), own: unapproved)
         #expect(search.linkUp(id, remote, now: now).isEmpty)
-        #expect(search.receive(id, LinkMessage.deposited(name).encoded).isEmpty)
+        #expect(search.receive(id, LinkMessage.deposited(keyID).encoded).isEmpty)
         for invalid in [other.encoded, unapproved.encoded, [7]] {
             #expect(search.receive(id, LinkMessage.certificate(invalid).encoded).isEmpty)
         }

@@ -32,10 +32,10 @@ import Testing
         let (id, _) = harness.link(peer, dialled: false)
         let message = try mesh.message(third, bytes: SyncSpecification.creditWithheldMax)
         let bytes = LinkMessage.commits(message.encoded).encoded
-        let ticket = try #require(harness.step(.message(id, bytes)).ingested.first)
+        let request = try #require(harness.step(.message(id, bytes)).ingested.first)
         var unknown = IngestOutcome()
         unknown.refusal = .authorUnknown
-        let asked = harness.step(.ingested(id, ticket, unknown)).sent
+        let asked = harness.step(.ingested(id, request, unknown)).sent
         #expect(asked.contains { $0.message == .wantCertificate(third.node) })
         #expect(harness.step(.message(id, bytes)).ingested.isEmpty)
         #expect(harness.step(.certificate(id, third)).ingested.count == 2)
@@ -166,10 +166,10 @@ import Testing
         let (id, _) = harness.link(peer, dialled: false)
         let message = try mesh.message(third, bytes: SyncSpecification.creditWithheldMax)
         let bytes = LinkMessage.commits(message.encoded).encoded
-        let ticket = try #require(harness.step(.message(id, bytes)).ingested.first)
+        let request = try #require(harness.step(.message(id, bytes)).ingested.first)
         var unknown = IngestOutcome()
         unknown.refusal = .authorUnknown
-        _ = harness.step(.ingested(id, ticket, unknown))
+        _ = harness.step(.ingested(id, request, unknown))
         var credits = 0
         for _ in 0..<40 {
             let effects = harness.wait(1)

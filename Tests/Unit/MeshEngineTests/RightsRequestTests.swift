@@ -12,7 +12,7 @@ import Testing
 
 extension [Effect] {
     fileprivate var transfers: [RightsRequest] {
-        compactMap { if case .transfer(_, let requestBytes) = $0 { requestBytes } else { nil } }
+        compactMap { if case .transfer(_, let request) = $0 { request } else { nil } }
     }
     fileprivate var requested: [LinkID] {
         sent.compactMap { if case .rights = $0.message { $0.id } else { nil } }

@@ -82,9 +82,9 @@ import Testing
         // A barrier is a message that may not overtake the commits queued before it.
         let summary = SyncTurn([.summary([], .all)]).encoded
         let scopes = SyncTurn([.scopes([])]).encoded
-        let inStep = SyncTurn([.inSync([])]).encoded
+        let inSync = SyncTurn([.inSync([])]).encoded
         let turns: [LinkMessage] = [
-            .syncTurn(summary), .syncAnswer(scopes), .syncAnswer(inStep), .syncTurn(scopes),
+            .syncTurn(summary), .syncAnswer(scopes), .syncAnswer(inSync), .syncTurn(scopes),
         ]
         #expect(turns.map { TrafficClass.isBarrier($0.encoded) } == [true, true, true, false])
     }

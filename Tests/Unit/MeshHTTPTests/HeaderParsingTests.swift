@@ -35,6 +35,6 @@ import Testing
         ("*/*", false), ("", false),
     ])
     func `finds a media type listed with a nonzero weight`(field: String, isNamed: Bool) {
-        #expect(Accept.lists("application/x-ndjson", in: field) == isNamed)
+        #expect(Accept.includes("application/x-ndjson", in: field) == isNamed)
     }
 }

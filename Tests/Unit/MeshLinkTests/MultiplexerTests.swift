@@ -112,7 +112,7 @@ private final class SimulatedPath {
             let message = records("products", randomBytes(Int(attempt), seed: 9) + body)
             path.sender.send(message)
             try path.run(seconds: 10)
-            retained.keep(path.receiver.remainder, of: .zero)
+            retained.keep(path.receiver.blocksToRetain, of: .zero)
             hasArrived = path.delivered == [message]
         }
         #expect(hasArrived == resumes)
@@ -122,7 +122,7 @@ private final class SimulatedPath {
         let path = SimulatedPath()
         path.sender.send(records("products", randomBytes(90_000)))
         try path.run(seconds: 5)
-        let blocks = path.receiver.remainder
+        let blocks = path.receiver.blocksToRetain
         var reader = WireReader(randomBytes(32))
         let other: NodeID = try reader.bytes32()
         var retained = RetainedBlocks(limit: blocks.count)

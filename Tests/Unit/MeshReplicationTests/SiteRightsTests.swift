@@ -20,7 +20,7 @@ private struct Shop {
     private let key: RecordKey
     private var authors: [Author] = []
     /// For each server, the latest cell that it has received from each server.
-    private var known: [[Int: CounterCell.Authored]] = Array(repeating: [:], count: 5)
+    private var knownCells: [[Int: CounterCell.Authored]] = Array(repeating: [:], count: 5)
     private var dead: Int?
     /// The servers that know that an operator has reassigned (released) the dead server's rights.
     private var informed: Set<Int> = []
@@ -35,7 +35,7 @@ private struct Shop {
         }
     }
 
-    mutating func draw(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+    mutating func randomIndex(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
 
     private func directory(at server: Int) -> RightsDirectory {
         var directory = RightsDirectory(own: authors[server].node, site: server < 3 ? "s1" : "hq")
@@ -53,7 +53,7 @@ private struct Shop {
 
     private func rights(at server: Int) -> CounterRights {
         CounterRights(
-            known[server].values.map { ($0.author.node, $0.cell) },
+            knownCells[server].values.map { ($0.author.node, $0.cell) },
             succession: directory(at: server).succession(in: Self.scope))
     }
 
@@ -76,23 +76,23 @@ private struct Shop {
         let author: Author = authors[server]
         var cell: CounterCell = .incremented(
             by: Increment(id: id ?? random.next(), amount: amount), of: author,
-            beside: Array(known[server].values))
+            beside: Array(knownCells[server].values))
         if amount <= 0 {
             cell.claim(rights(at: server).inherited(by: author.node), in: author.generation)
         }
         let transfers = giving + spread(at: server).transfers(of: amount, key: key)
         let record = try #require(cell.giving(transfers)).record(key, stamp: HybridTime(1))
-        known[server][server] = .init(author, try #require(CounterCell(record)))
+        knownCells[server][server] = .init(author, try #require(CounterCell(record)))
         stock += amount
     }
 
     mutating func publish(_ server: Int) {
-        let cell: CounterCell.Authored? = known[server][server]
-        for other in known.indices { known[other][server] = cell }
+        let cell: CounterCell.Authored? = knownCells[server][server]
+        for other in knownCells.indices { knownCells[other][server] = cell }
     }
 
     mutating func converge() {
-        for server in known.indices { publish(server) }
+        for server in knownCells.indices { publish(server) }
         informed = Set(Self.sellers)
     }
 
@@ -100,17 +100,17 @@ private struct Shop {
     /// a sale, 3–4 a transfer of rights, 5 a rebalancing, 6 news of the dead server, and 7 a
     /// possible crash or restart. All others replicate one cell.
     mutating func step() throws {
-        let (server, other, amount) = (draw(5), draw(5), Int64(1 + draw(6)))
+        let (server, other, amount) = (randomIndex(5), randomIndex(5), Int64(1 + randomIndex(6)))
         guard server != dead else { return }
         let available: Int64 = spendable(at: server)
-        switch draw(12) {
+        switch randomIndex(12) {
         case 0: try write(amount, at: server)
         case 1...2 where available > 0: try write(-min(amount, available), at: server)
         case 3...4 where available > 0 && server != other:
             let receiver: NodeID = authors[other].node
             let transfer: Int64 =
                 CounterRights.transferAmount(requested: amount, of: available)
-                + rights(at: server).surcharge(from: authors[server].node, to: receiver)
+                + rights(at: server).debtCompensation(from: authors[server].node, to: receiver)
             try write(
                 0, at: server,
                 giving: [.init(to: CounterCell.Transfer.shortID(of: receiver), amount: transfer)])
@@ -118,10 +118,10 @@ private struct Shop {
             let shares = spread(at: server).rebalancing(available, of: rights(at: server), key: key)
             if !shares.isEmpty { try write(0, at: server, giving: shares) }
         case 6 where server < 3: informed.insert(server)
-        case 7 where server < 3 && draw(3) == 0: killOrRevive(server)
+        case 7 where server < 3 && randomIndex(3) == 0: killOrRevive(server)
         default:
-            let cell: CounterCell.Authored? = known[other][other]
-            known[server][other] = cell
+            let cell: CounterCell.Authored? = knownCells[other][other]
+            knownCells[server][other] = cell
         }
     }
 
@@ -134,8 +134,8 @@ private struct Shop {
             return publish(server)
         }
         for neighbour in Self.sellers {
-            let cell: CounterCell.Authored? = known[neighbour][neighbour]
-            known[returning][neighbour] = cell
+            let cell: CounterCell.Authored? = knownCells[neighbour][neighbour]
+            knownCells[returning][neighbour] = cell
         }
         authors[returning] = Author(
             node: authors[returning].node, generation: WriterGeneration(random.next()))
@@ -153,9 +153,9 @@ private struct Shop {
     func `never exceed the stock, and cover it once the servers agree`(after: Beginning) throws {
         for seed in UInt64(0)..<30 {
             var shop = try Shop(seed: seed)
-            let (first, amount) = (shop.draw(5), Int64(1 + shop.draw(40)))
+            let (first, amount) = (shop.randomIndex(5), Int64(1 + shop.randomIndex(40)))
             try shop.write(amount, at: first, id: 1)
-            let second: Int = (first + 1 + shop.draw(4)) % 5
+            let second: Int = (first + 1 + shop.randomIndex(4)) % 5
             if after == .retriedAddition {
                 try shop.write(amount, at: second, id: 1)
                 shop.stock = amount

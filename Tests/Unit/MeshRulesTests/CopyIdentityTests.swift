@@ -7,24 +7,24 @@ import Testing
 /// mismatch means a copy or a restore, which may lack recent writes. A new certificate also changes
 /// the copy ID, and must not count as a mismatch.
 @Suite("The identity of a database") struct CopyIdentityTests {
-    private func identity(copy: UInt64 = 1, certificate: UInt8 = 1, isRefilling: Bool = false)
+    private func identity(copy: UInt64 = 1, certificate: UInt8 = 1, isNewOrRestored: Bool = false)
         -> CopyIdentity
     {
-        CopyIdentity(copyID: copy, certificate: [certificate], isRefilling: isRefilling)
+        CopyIdentity(copyID: copy, certificate: [certificate], isNewOrRestored: isNewOrRestored)
     }
 
     @Test func `continues after a restart, an upgrade, a new certificate or a catch-up`() {
         #expect(identity().continues(identity().encoded))
         #expect(identity().continues(nil))
         #expect(identity(copy: 2, certificate: 2).continues(identity().encoded))
-        #expect(identity(isRefilling: true).continues(identity(isRefilling: true).encoded))
-        #expect(identity().continues(identity(isRefilling: true).encoded))
+        #expect(identity(isNewOrRestored: true).continues(identity(isNewOrRestored: true).encoded))
+        #expect(identity().continues(identity(isNewOrRestored: true).encoded))
     }
 
     @Test func `changes with a copy, a restore or a restart during the catch-up`() {
         #expect(!identity(copy: 2).continues(identity().encoded))
-        #expect(!identity(isRefilling: true).continues(identity().encoded))
-        #expect(!identity(isRefilling: true).continues(nil))
+        #expect(!identity(isNewOrRestored: true).continues(identity().encoded))
+        #expect(!identity(isNewOrRestored: true).continues(nil))
         #expect(!identity().continues(CopyIdentity.unconfirmed))
     }
 }

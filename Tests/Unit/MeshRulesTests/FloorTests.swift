@@ -9,11 +9,11 @@ import MeshTrust
 import Testing
 
 /// Decrements the counter with a floor. Returns nil on success, and otherwise the shortage.
-private func sell(_ count: Int64 = 1, at store: Store, _ name: String) async throws
+private func sell(_ count: Int64 = 1, at store: Store, _ idempotencyKey: String) async throws
     -> FloorShortage?
 {
     do {
-        _ = try await store.add("a", -count, name, hasFloor: true)
+        _ = try await store.add("a", -count, idempotencyKey, hasFloor: true)
         return nil
     } catch StoreError.floor(let shortage) { return shortage }
 }

@@ -57,9 +57,9 @@ extension Store {
         return store
     }
 
-    private func revoke(_ node: NodeID, cuts: [Revocation.Cutoff]) async throws {
+    private func revoke(_ node: NodeID, cutoffs: [Revocation.Cutoff]) async throws {
         let revocation = Revocation(
-            of: node, created: 1, reason: "", cutoffs: cuts, key: mesh.revoke,
+            of: node, created: 1, reason: "", cutoffs: cutoffs, key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             centre.writer.revocations.add(revocation) { continuation.resume(with: $0) }
@@ -97,7 +97,7 @@ extension Store {
             }
             try check(centre)
         }
-        try await revoke(identity.certificate.node, cuts: [])
+        try await revoke(identity.certificate.node, cutoffs: [])
         try check(centre)
     }
 
@@ -177,7 +177,8 @@ extension Store {
         let node = identity.certificate.node
         if isRevoked {
             try await revoke(
-                node, cuts: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut))
+                node,
+                cutoffs: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut))
         }
         let late = try await join("late")
         #expect(try await late.reconcile(with: absent) != nil)
@@ -192,7 +193,7 @@ extension Store {
         try await pass(days: 7)
         let late = try await join("late")
         #expect(try late.comparedLogs() == 5)
-        try await revoke(thief.reader.author.node, cuts: [])
+        try await revoke(thief.reader.author.node, cutoffs: [])
         #expect(try await late.reconcile(with: centre) != nil)
         #expect(try late.values(prices, "soup") == ["honest"])
     }

@@ -19,12 +19,12 @@ private let namespaces: [String: NamespacePolicy] = [
 extension Store {
     /// Increments a counter in `stock`. The third argument is the idempotency key.
     func add(
-        _ key: String, _ amount: Int64, _ name: String, hasFloor: Bool = false
+        _ key: String, _ amount: Int64, _ idempotencyKey: String, hasFloor: Bool = false
     ) async throws -> Receipt? {
         var request = WriteRequest(
             scope: stock,
             writes: [Write(.increment(amount, hasFloor: hasFloor), try RecordKey(key))])
-        request.idempotency = (name, Blake2b.hash(Array("\(key) \(amount)".utf8)))
+        request.idempotency = (idempotencyKey, Blake2b.hash(Array("\(key) \(amount)".utf8)))
         return try await writer.write(request).first
     }
 

@@ -29,7 +29,7 @@ private let prices = Scope("prices@site/s1")!
     }
 
     /// Opens the store and writes a price.
-    private func run(_ price: String) async throws -> (store: Store, life: WriterGeneration) {
+    private func run(_ price: String) async throws -> (store: Store, generation: WriterGeneration) {
         let machine = try #require(StartMarkFile(folder))
         let store = try mesh.store(identity, machine: machine)
         if try store.reader.policies.current(of: "prices") == nil {
@@ -55,7 +55,7 @@ private let prices = Scope("prices@site/s1")!
         store.heartbeat(at: store.reader.milliseconds)
         store.heartbeat(at: store.reader.milliseconds.advanced(by: step))
         store.close()
-        #expect(try await (run("2").life == generation) == continues)
+        #expect(try await (run("2").generation == generation) == continues)
     }
 
     @Test func `continues the generation without adding a log`() async throws {

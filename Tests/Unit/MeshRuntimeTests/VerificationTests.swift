@@ -16,7 +16,7 @@ import Testing
 /// `StoreRequestQueue` verifies a peer's signatures ahead of the writer, and skips commits that it
 /// expects to be duplicates. A wrong guess must never let a forged commit through.
 @Suite("Verifying signatures before the transaction") struct VerificationTests {
-    private typealias Result = (ticket: IngestTicket, outcome: IngestOutcome)
+    private typealias Result = (ticket: IngestRequest, outcome: IngestOutcome)
 
     private let orders = Scope(namespace: "orders", audience: .site("s1"))
     private let mesh: TestMesh
@@ -48,7 +48,7 @@ import Testing
     private func ingest(_ runs: [[Commit]]) -> [Result] {
         let queue = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
         for run in runs {
-            let ticket = IngestTicket(received: ReceivedCommits(peer.run(run)), byteCount: 1)
+            let ticket = IngestRequest(received: ReceivedCommits(peer.run(run)), byteCount: 1)
             queue.ingest(ticket, from: LinkID(1))
         }
         while let work = scheduler.work.withLock({ $0.popLast() }) {

@@ -24,7 +24,7 @@ import Testing
         try db.run("BEGIN")
         for (name, number) in values {
             let receipt = Receipt(dot: nil, live: [], isNew: false, value: number)
-            try table.store(IdempotencyEntry(request: .zero, receipts: [receipt]), named: name, db)
+            try table.store(IdempotencyEntry(request: .zero, receipts: [receipt]), forKey: name, db)
             #expect(try value(name, in: table) == number)
         }
         try table.trim(db)
@@ -33,7 +33,7 @@ import Testing
     }
 
     private func value(_ name: String, in table: IdempotencyTable) throws -> Int64? {
-        try table.entry(named: name, db)?.receipts.first?.value
+        try table.entry(forKey: name, db)?.receipts.first?.value
     }
 
     @Test func `agrees with a dictionary through replacements, rollbacks and a restart`() throws {
@@ -69,7 +69,9 @@ import Testing
         let values: [(String, Int64)] = (0..<100).map { ("\(prefix)\($0)", $0) }
         for commits in [false, true] {
             try store(values, commits: commits)
-            let remaining = try ["other", "a", "b"].filter { try table.entry(named: $0, db) != nil }
+            let remaining = try ["other", "a", "b"].filter {
+                try table.entry(forKey: $0, db) != nil
+            }
             #expect(remaining == (commits ? ["other", "b"] : ["other", "a", "b"]))
         }
     }

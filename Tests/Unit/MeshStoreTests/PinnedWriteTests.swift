@@ -20,7 +20,7 @@ import Testing
         let put = Write(.put, try RecordKey("a"), contentType: "text/plain", body: [0x31])
         func write(by author: Author) async throws -> Dot? {
             var request = WriteRequest(scope: scope, writes: [put], idempotency: ("k", .zero))
-            request.author = author
+            request.requiredAuthor = author
             return try await store.writer.write(request).first?.dot
         }
 

@@ -27,7 +27,7 @@ private struct Player {
         switch step {
         case "data:": data = try bytes(fields)
         case "plain:", "compressed:":
-            let remainder = multiplexer?.remainder ?? []
+            let remainder = multiplexer?.blocksToRetain ?? []
             multiplexer = Multiplexer(
                 salt: Salt(try bytes(fields)), codec: step == "plain:" ? nil : Zstd())
             multiplexer?.resume(from: remainder)

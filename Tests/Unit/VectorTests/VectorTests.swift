@@ -178,7 +178,7 @@ extension Vector {
             ])
         try writeValid("manifest", manifest.encoded, "Two files, one of them empty and executable.")
         let key = TestMesh.key(100, 1)
-        let charter = PublisherDelegation(
+        let delegation = PublisherDelegation(
             channel: "menu", epoch: 1, threshold: 1, keys: [key.publicKey.id], root: mesh.root,
             signers: [TestMesh.key(201, 0), TestMesh.key(202, 0)])
         var release = Release(
@@ -189,7 +189,7 @@ extension Vector {
         let first = release
         release.number = ReleaseNumber(epoch: 1, version: 3)
         let signed = SignedRelease(
-            first, delegation: charter, mesh: mesh.root.meshID, signers: [key],
+            first, delegation: delegation, mesh: mesh.root.meshID, signers: [key],
             presignedRollback: release)
         try writeValid(
             "release", signed.encoded, "A charter, a release for two stages, a way back.")

@@ -28,14 +28,14 @@ package struct MQTTRequest: Sendable {
         let flags: UInt8 =
             (username == nil ? 0 : 0x80) | (password == nil ? 0 : 0x40)
             | (session == nil ? 0x02 : 0)  // Clean Start
-        var terms: [UInt8] = []
+        var sessionProperties: [UInt8] = []
         if let session {
-            terms += [0x11] + integer(session.expirySeconds)  // Session Expiry Interval
-            terms += [0x21] + integer(session.receiveMaximum)  // Receive Maximum
+            sessionProperties += [0x11] + integer(session.expirySeconds)  // Session Expiry Interval
+            sessionProperties += [0x21] + integer(session.receiveMaximum)  // Receive Maximum
         }
         let head = string("MQTT") + [version.rawValue, flags] + integer(keepAliveSeconds)
         let payload = [clientID, username, password].compactMap(\.self).flatMap(string)
-        return [0x10] + prefixed(head + properties(terms) + payload)
+        return [0x10] + prefixed(head + properties(sessionProperties) + payload)
     }
 
     package func publish(
@@ -47,8 +47,8 @@ package struct MQTTRequest: Sendable {
 
     /// Removes a topic's retained message (MQTT 5.0, §3.3.1.3).
     package func clear(topic: String, id: UInt16) -> [UInt8] {
-        let mark: [UInt8] = [0x26] + string(Self.erasureProperty) + string("true")
-        return [0x33] + prefixed(string(topic) + integer(id) + properties(mark))
+        let userProperty: [UInt8] = [0x26] + string(Self.erasureProperty) + string("true")
+        return [0x33] + prefixed(string(topic) + integer(id) + properties(userProperty))
     }
 
     /// Subscribes at QoS 1. In MQTT 5, retained messages are sent only if the subscription is new.

@@ -20,7 +20,8 @@ package struct ReloadPlan: Sendable {
         }
         changesServers = old.mesh.urls != new.mesh.urls || old.mesh.caFile != new.mesh.caFile
         let same = new.definitions.keys.filter {
-            old.definitions[$0] == new.definitions[$0] && old.echoed(by: $0) == new.echoed(by: $0)
+            old.definitions[$0] == new.definitions[$0]
+                && old.skippedSources(by: $0) == new.skippedSources(by: $0)
         }
         unchanged = changesServers ? [] : Set(same)
     }
@@ -49,7 +50,7 @@ extension BridgeSettings {
         return status.bridge == name && definitions[status.connector] == nil && hasEnded
     }
 
-    fileprivate func echoed(by connector: String) -> Set<String> {
+    fileprivate func skippedSources(by connector: String) -> Set<String> {
         Set(sinks.filter { $0.name == connector }.flatMap(sourcesEchoed))
     }
 }

@@ -18,7 +18,7 @@ struct NATSJournal {
 
     private let stream: NATSStream
     private let holder: String
-    private var heldAt = ContinuousClock.now
+    private var lockVerifiedAt = ContinuousClock.now
     private let first: UInt64
     private var last: UInt64
     private var writer = JournalWriter(minimumBytes: 64 << 10)
@@ -49,11 +49,11 @@ struct NATSJournal {
     }
 
     /// Throws if another bridge has taken the lock, which it can only if this one was unresponsive.
-    mutating func requireHeld() throws {
+    mutating func requireLock() throws {
         let now = ContinuousClock.now
-        guard heldAt.duration(to: now) > Self.leaseDuration else { return }
+        guard lockVerifiedAt.duration(to: now) > Self.leaseDuration else { return }
         guard try stream.requireState().last == last else { throw Self.takenOver }
-        heldAt = now
+        lockVerifiedAt = now
     }
 
     /// Returns the latest checkpoint whose events are all in the event stream. That is an older one
@@ -95,7 +95,8 @@ struct NATSJournal {
                 headers: [("Nats-Expected-Last-Sequence", "\(last)"), (Self.holderHeader, holder)],
                 body: part)
             switch try stream.connection.publish([entry])[0] {
-            case .stored(let sequence), .duplicate(let sequence): (last, heldAt) = (sequence, now)
+            case .stored(let sequence), .duplicate(let sequence):
+                (last, lockVerifiedAt) = (sequence, now)
             case .failed(JSStreamWrongLastSequenceErr.rawValue, _): throw Self.takenOver
             case .failed(_, let reason): throw BridgeError("\(reason) in \(stream.name)")
             }

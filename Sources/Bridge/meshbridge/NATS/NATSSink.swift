@@ -97,7 +97,7 @@ actor NATSSink: CheckpointingSink {
         // A work queue deletes consumed messages, so a waiting sink saves their ids in its journal.
         if uncommitted.ids.count > uncommitted.saved { try save(nil) }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
-        try journal?.requireHeld()
+        try journal?.requireLock()
         try requireSameStream()
     }
 
@@ -123,7 +123,7 @@ actor NATSSink: CheckpointingSink {
             if first.event.type != .erasure {
                 try erase(exchange(&erasures, with: [:]), report: &report)
             }
-            try journal?.requireHeld()
+            try journal?.requireLock()
             try publish(run, to: stream, report: &report)
             guard report.outcomes[run.indices].allSatisfy({ $0 == .confirmed }) else { break }
             if let erasure = PublishedErasure(first, encoder: encoder) {

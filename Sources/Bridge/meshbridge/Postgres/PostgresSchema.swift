@@ -91,7 +91,7 @@ struct PostgresSchema {
 
     /// Throws with the statements that an administrator has to run before the sink can start.
     func check() throws {
-        if try holds("current_setting($1::text)::boolean", of: "transaction_read_only") {
+        if try isTrue("current_setting($1::text)::boolean", of: "transaction_read_only") {
             throw BridgeError("PostgreSQL: the database is read-only")
         }
         let role = try connection.query("SELECT quote_ident(current_user)", []).joined().joined()
@@ -104,29 +104,29 @@ struct PostgresSchema {
 
     private func remedies(for role: String) throws -> [String] {
         let schema = PostgresConnection.identifier(settings.schema)
-        if try holds("to_regnamespace($1::text) IS NULL", of: schema) {
+        if try isTrue("to_regnamespace($1::text) IS NULL", of: schema) {
             return ["CREATE SCHEMA \(schema) AUTHORIZATION \(role)"]
         }
-        guard try holds("has_schema_privilege($1::text, 'USAGE')", of: settings.schema) else {
+        guard try isTrue("has_schema_privilege($1::text, 'USAGE')", of: settings.schema) else {
             return ["GRANT USAGE, CREATE ON SCHEMA \(schema) TO \(role)"]
         }
         var statements: [String] = []
         let existing = try tables.filter(exists)
         if existing.count < tables.count,
-            try !holds("has_schema_privilege($1::text, 'CREATE')", of: settings.schema)
+            try !isTrue("has_schema_privilege($1::text, 'CREATE')", of: settings.schema)
         {
             statements.append("GRANT CREATE ON SCHEMA \(schema) TO \(role)")
         }
         for table in existing {
             try requireKey(of: table)
             let missing = try table.privileges.filter {
-                try !holds("has_table_privilege($1::text, '\($0)')", of: table.name)
+                try !isTrue("has_table_privilege($1::text, '\($0)')", of: table.name)
             }.joined(separator: ", ")
             if !missing.isEmpty {
                 statements.append("GRANT \(missing) ON \(table.name) TO \(role)")
             }
             let additions = try additions(to: table)
-            let isOwner = try holds(
+            let isOwner = try isTrue(
                 "pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = $1::text::regclass",
                 of: table.name)
             if !isOwner { statements += additions }
@@ -134,17 +134,17 @@ struct PostgresSchema {
         return statements
     }
 
-    private func holds(_ condition: String, of subject: String) throws -> Bool {
+    private func isTrue(_ condition: String, of subject: String) throws -> Bool {
         try connection.query("SELECT \(condition)", text: subject) == [["t"]]
     }
 
     private func exists(_ table: Table) throws -> Bool {
-        try holds("to_regclass($1::text) IS NOT NULL", of: table.name)
+        try isTrue("to_regclass($1::text) IS NOT NULL", of: table.name)
     }
 
     /// A table that was made by hand without its key would store repeated log entries twice.
     private func requireKey(of table: Table) throws {
-        let hasKey = try holds(
+        let hasKey = try isTrue(
             """
             relkind = 'v' OR EXISTS (
                 SELECT FROM pg_index WHERE indrelid = c.oid AND indisunique AND ARRAY(

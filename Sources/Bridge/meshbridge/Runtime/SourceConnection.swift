@@ -21,12 +21,12 @@ final class SourceConnection: Sendable {
     }
 
     private let source: any Source
-    private let hasLock: Bool
+    private let usesLock: Bool
     private let state = Mutex(State())
 
     init(_ source: any Source) {
         self.source = source
-        hasLock = source is any RowSource || source is any RelockingSource
+        usesLock = source is any RowSource || source is any RelockingSource
     }
 
     /// Runs `work`, and throws a connection failure only afterwards. Reconnecting and receiving
@@ -45,7 +45,7 @@ final class SourceConnection: Sendable {
     /// be writing newer values.
     func requireLock() async throws {
         try Task.checkCancellation()
-        while hasLock {
+        while usesLock {
             let current = state.withLock { $0 }
             if current.isClosed, let error = current.loss { throw error }
             if .now < current.trustedUntil { return }

@@ -18,7 +18,7 @@ actor SinkDispatcher {
     private let progress: ProgressStore
     private let monitor: Monitor
     private let erasures: RecentErasures
-    private let epoch = ContinuousClock.now
+    private let startedAt = ContinuousClock.now
     private var queue = DeliveryQueue()
     private var announcedPause: String?
     /// The batch's deliveries that became dead letters. They are skipped if the batch is repeated.
@@ -47,7 +47,7 @@ actor SinkDispatcher {
         self.monitor = monitor
     }
 
-    private var now: Duration { epoch.duration(to: .now) }
+    private var now: Duration { startedAt.duration(to: .now) }
 
     func load(_ deliveries: [Delivery]) {
         queue.load(

@@ -72,16 +72,16 @@ struct NamespaceRestore {
         -> [(Scope, Counts)]
     {
         let policy = try await sharedPolicy(backup)
-        let held = try backup.reader.scopes().filter { $0.namespace == namespace }.sorted()
+        let backedUp = try backup.reader.scopes().filter { $0.namespace == namespace }.sorted()
         let wanted = policy.scope(of: namespace, site: options.site ?? ownSite)
-        let scopes = held.filter {
+        let scopes = backedUp.filter {
             $0 == wanted || options.site == "*" && wanted.siteName != nil && $0.siteName != nil
         }
         if let site = wanted.siteName, options.site == "*" || scopes.isEmpty {
             BackupCoverage(ticket: backup.reader.identity.certificate.ticket).reportGap(
                 selecting: site)
         }
-        let others = held.filter { !scopes.contains($0) }
+        let others = backedUp.filter { !scopes.contains($0) }
         if !others.isEmpty {
             let more = others.count > 1 ? " and \(others.count - 1) more" : ""
             let advice = wanted.siteName == nil ? "" : "; select sites with --site"

@@ -32,7 +32,7 @@ struct EnrolmentEntry {
         id = ticket.name
         self.ticket = ticket
         isRecorded = true
-        isTrusted = ticket.document.map(root.allowlist.contains) ?? false
+        isTrusted = ticket.ticketHash.map(root.allowlist.contains) ?? false
     }
 
     /// Finds the untrusted enrolments that the values of `--include` refer to.

@@ -15,7 +15,7 @@ protocol ConnectorRequestCommand: AsyncParsableCommand {
 extension ConnectorRequestCommand {
     func run() async throws {
         let status: ConnectorStatus = try await name.status(at: sender.location)
-        try status.requireRequests()
+        try status.requireRequestSupport()
         try await run(on: status)
     }
 }

@@ -18,7 +18,7 @@ extension BridgeCommand {
             _ action: ConnectorRequest.Action, to status: ConnectorStatus, target: String? = nil,
             done: String
         ) async throws {
-            try status.requireRequests()
+            try status.requireRequestSupport()
             let request = ConnectorRequest(id: UUID().uuidString, action: action, target: target)
             let write = BatchWrite(
                 op: "put", key: status.keys.control(action), contentType: "application/json",
@@ -50,7 +50,7 @@ extension BridgeCommand {
 
 extension ConnectorStatus {
     /// Throws if the bridge is too old for requests. It would run them late, after an upgrade.
-    func requireRequests() throws {
+    func requireRequestSupport() throws {
         guard instance == nil else { return }
         throw Failure(
             "\(bridge) runs meshbridge 0.2.0, which ignores this request; upgrade it first", code: 3

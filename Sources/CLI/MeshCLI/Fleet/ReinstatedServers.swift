@@ -29,12 +29,12 @@ struct ReinstatedServers {
         var commands: [String] = []
         for hosts in Dictionary(grouping: peers, by: \.node).values {
             let revoked: [PeerView] = hosts.filter { $0.state == .revoked }
-            let silent: [PeerView] = hosts.filter { $0.state == .left || $0.state == .away }
-            guard !revoked.isEmpty, !silent.isEmpty, revoked.count + silent.count == hosts.count,
-                try await newestSerial(of: silent).lexicographicallyPrecedes(
+            let offline: [PeerView] = hosts.filter { $0.state == .left || $0.state == .away }
+            guard !revoked.isEmpty, !offline.isEmpty, revoked.count + offline.count == hosts.count,
+                try await newestSerial(of: offline).lexicographicallyPrecedes(
                     newestSerial(of: revoked))
             else { continue }
-            commands += silent.map { "\n  # \($0.node)\n  meshctl revoke \($0.id)" }
+            commands += offline.map { "\n  # \($0.node)\n  meshctl revoke \($0.id)" }
         }
         guard commands.isEmpty else {
             throw Failure(

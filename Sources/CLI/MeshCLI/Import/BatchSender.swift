@@ -13,7 +13,7 @@ final class BatchSender {
     private let writer: BatchWriter
     private let batchSize: Int
     /// Returns the text from which a site's idempotency keys are derived. Nil if none are needed.
-    private let identity: ((String?) -> String)?
+    private let keyMaterial: ((String?) -> String)?
     private var batch = RowBatch(site: nil)
     private var inFlight: [(batch: RowBatch, task: Task<BatchOutcome, Never>)] = []
     private var sentCount = 0
@@ -25,10 +25,10 @@ final class BatchSender {
     private(set) var writtenCount = 0
     private(set) var failure: Failure?
 
-    init(_ writer: BatchWriter, batchSize: Int, identity: ((String?) -> String)?) {
+    init(_ writer: BatchWriter, batchSize: Int, keyMaterial: ((String?) -> String)?) {
         self.writer = writer
         self.batchSize = batchSize
-        self.identity = identity
+        self.keyMaterial = keyMaterial
     }
 
     func isBatchComplete(before record: ImportRecord, site: String?) -> Bool {
@@ -47,8 +47,8 @@ final class BatchSender {
             await awaitOldest()
         }
         guard failure == nil, !full.records.isEmpty else { return }
-        let key = identity.map { identity in
-            let text = "\(identity(full.site)) \(sentCount) \(full.records.count) "
+        let key = keyMaterial.map { keyMaterial in
+            let text = "\(keyMaterial(full.site)) \(sentCount) \(full.records.count) "
             return "import-\(Blake2b.hash(Array(text.utf8)).description.prefix(32))"
         }
         sentCount += full.records.count

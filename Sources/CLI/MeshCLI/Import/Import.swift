@@ -152,7 +152,7 @@ struct Import: AsyncParsableCommand {
         return BatchSender(
             writer,
             batchSize: min(batch, rowsMax ?? batch),
-            identity: fingerprint.map { hash in
+            keyMaterial: fingerprint.map { hash in
                 { "\(namespace) \($0 ?? "") \(keyColumns.joined(separator: "+")) \(hash)" }
             })
     }

@@ -41,7 +41,7 @@ struct NamespaceScopes {
                 .filter { $0.records > 0 && Scope($0.scope)?.namespace == namespace }
                 .map { ScopesView.Entry(scope: $0.scope, records: $0.records) }
             gap =
-                try await Self.isDivided(namespace, at: client)
+                try await Self.isSharded(namespace, at: client)
                 ? "the server's release lists only its own partition's; upgrade it" : nil
         }
         (self.gap, self.entries) = (gap, entries)
@@ -58,7 +58,7 @@ struct NamespaceScopes {
 
     /// Whether other shards hold part of the namespace. Version 0.2.0 does not flag its digests as
     /// partial, so this requests the conflicts, which it does flag and the same token may read.
-    private static func isDivided(_ namespace: String, at client: NodeClient) async throws -> Bool {
+    private static func isSharded(_ namespace: String, at client: NodeClient) async throws -> Bool {
         let mark: Mark = Mark()
         var client: NodeClient = client.quiet
         client.onPartial = { _ in mark.isSet.store(true, ordering: .relaxed) }

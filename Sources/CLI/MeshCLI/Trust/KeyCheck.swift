@@ -36,7 +36,7 @@ struct KeyCheck: Sendable {
             Console.report("! \(problem)")
         }
         if use == .tickets { try checkSecret(against: view.secretEpoch) }
-        if case .policy(let namespace) = use { try await followPolicy(of: namespace) }
+        if case .policy(let namespace) = use { try await advancePolicyClock(of: namespace) }
     }
 
     /// Returns nil if the server declines, as it does for a token without `_mesh:r`.
@@ -65,7 +65,7 @@ struct KeyCheck: Sendable {
     }
 
     /// Dates the next policy after the current one, whose signer may have had a faster clock.
-    private func followPolicy(of namespace: String) async throws {
+    private func advancePolicyClock(of namespace: String) async throws {
         guard let current = try await client.currentPolicy(of: namespace),
             (try? PolicyDocument(decoding: current.encoded, root: root)) != nil,
             current.isValid(under: root)

@@ -136,7 +136,7 @@ struct KeysRefresh: AsyncParsableCommand {
     private func refreshTickets(
         in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
-        let recorded: Set<Digest> = Set(try folder.issuedTickets().compactMap(\.document))
+        let recorded: Set<Digest> = Set(try folder.issuedTickets().compactMap(\.ticketHash))
         let (certificates, missing) = try await PartitionClients(allowingGaps: client)
             .reachableCertificates(under: root)
         let gaps: [String] = missing.map { "some tickets were not fetched, because \($0.message)" }
@@ -164,7 +164,7 @@ struct KeysRefresh: AsyncParsableCommand {
         let refused: Set<String> = Set(unconfirmed.map(\.id))
         var seen: Set<Digest?> = []
         let added: [IssuedTicket] = unknown.filter { !refused.contains($0.id) }.map(\.ticket)
-            .filter { seen.insert($0.document).inserted }
+            .filter { seen.insert($0.ticketHash).inserted }
         if let newest = added.map(\.created).max() {
             try SigningClock(.ticket, in: folder).advance(to: newest)
             try folder.recordIssued(added)

@@ -100,12 +100,12 @@ struct RotationPlan {
         async throws
     {
         let certificates: [Certificate] = try await partitions.certificates(under: root)
-        let recorded: Set<Digest> = Set(issued.compactMap(\.document))
+        let recorded: Set<Digest> = Set(issued.compactMap(\.ticketHash))
         let servers: [EnrolmentEntry] = certificates.map {
             EnrolmentEntry($0, recorded: recorded, root: root)
         }
-        let used: Set<Digest?> = Set(servers.map(\.ticket.document))
-        let unused: [EnrolmentEntry] = issued.filter { !used.contains($0.document) }
+        let used: Set<Digest?> = Set(servers.map(\.ticket.ticketHash))
+        let unused: [EnrolmentEntry] = issued.filter { !used.contains($0.ticketHash) }
             .map { EnrolmentEntry(unused: $0, root: root) }
         let included: Set<String> = try EnrolmentEntry.identifiers(
             of: inclusions.sorted(), among: servers + unused)
@@ -134,7 +134,7 @@ struct RotationPlan {
         let approvals: [Digest: [Digest]] = try log.byTicket()
         for entry in unused {
             let isKept: Bool = entry.isTrusted || included.contains(entry.id)
-            guard let document = entry.ticket.document else {
+            guard let document = entry.ticket.ticketHash else {
                 guard !isKept else {
                     throw Failure(
                         "--include: the key directory lacks the hash of the ticket for \(entry.name); let that server reach the centre first"

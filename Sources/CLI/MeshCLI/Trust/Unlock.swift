@@ -61,7 +61,7 @@ struct Unlock: AsyncParsableCommand {
     func run() async throws {
         let client = try connection.client()
         if let code { try await submit(code, to: client) }
-        if let server { try await release(server, at: client) }
+        if let server { try await authoriseUnlock(server, at: client) }
     }
 
     private func submit(_ code: String, to client: NodeClient) async throws {
@@ -109,7 +109,7 @@ struct Unlock: AsyncParsableCommand {
         }
     }
 
-    private func release(_ server: String, at client: NodeClient) async throws {
+    private func authoriseUnlock(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
         try Console.confirm(name, given: confirm, to: "send the key of \(server)")

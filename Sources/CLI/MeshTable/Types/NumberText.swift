@@ -20,7 +20,7 @@ struct NumberText {
     private var hasPlus = false
     /// Whether the sign is written as in `(4)` or `4-`.
     private var hasLedgerSign = false
-    private var whole: Bytes = []
+    private var integerDigits: Bytes = []
     private var fraction: Bytes = []
     private var exponent: Bytes = []
     private(set) var currency: String?
@@ -49,28 +49,30 @@ struct NumberText {
     /// Why the text may not be a number, judging by the characters that conversion would drop.
     var ambiguity: Ambiguity? {
         guard currency == nil else { return nil }
-        if whole.count > 1, whole.first == 0x30 { return hasFraction ? .separatedCode : .code }
+        if integerDigits.count > 1, integerDigits.first == 0x30 {
+            return hasFraction ? .separatedCode : .code
+        }
         if hasFraction {
             return !isFormatted && fraction.count == 2 && fraction.last == 0x30 ? .version : nil
         }
         if !exponent.isEmpty { return .exponent }
         // Long numbers may be phone numbers (7 digits), IPv4 addresses (10) or barcodes (12).
-        if whole.count >= (hasPlus ? 7 : groupSeparator == "." ? 10 : 12) {
+        if integerDigits.count >= (hasPlus ? 7 : groupSeparator == "." ? 10 : 12) {
             return groupSeparator == nil ? .code : .separatedCode
         }
         if hasPlus || hasLedgerSign { return .sign }
-        return groupSeparator != nil && whole.count >= (groupSeparator == " " ? 6 : 7)
+        return groupSeparator != nil && integerDigits.count >= (groupSeparator == " " ? 6 : 7)
             ? .groups : nil
     }
 
     var integer: Int64? {
         guard exponent.isEmpty, fraction.allSatisfy({ $0 == 0x30 }) else { return nil }
-        return Int64((isNegative ? "-0" : "0") + whole.string)
+        return Int64((isNegative ? "-0" : "0") + integerDigits.string)
     }
 
     func appendJSON(to json: inout [UInt8]) {
         if isNegative { json.append(UInt8(ascii: "-")) }
-        let digits = whole.drop { $0 == 0x30 }
+        let digits = integerDigits.drop { $0 == 0x30 }
         if digits.isEmpty { json.append(0x30) } else { json += digits }
         if !fraction.isEmpty {
             json.append(UInt8(ascii: "."))
@@ -104,8 +106,8 @@ struct NumberText {
     }
 
     private mutating func readDigits(_ rest: inout Bytes, mark: DecimalMark) -> Bool {
-        whole = rest.take(while: \.isDigit)
-        if !rest.isEmpty, (1...3).contains(whole.count), whole.first != 0x30 {
+        integerDigits = rest.take(while: \.isDigit)
+        if !rest.isEmpty, (1...3).contains(integerDigits.count), integerDigits.first != 0x30 {
             guard readGroups(&rest, mark: mark) else { return false }
         }
         if rest.first == mark.byte {
@@ -122,7 +124,7 @@ struct NumberText {
                 (exponent, rest) = (rest[..<after.startIndex], after)
             }
         }
-        return !whole.isEmpty || !fraction.isEmpty
+        return !integerDigits.isEmpty || !fraction.isEmpty
     }
 
     /// Reads groups of three digits, or of two before the last as in India.
@@ -138,7 +140,7 @@ struct NumberText {
             let group = after.take(while: \.isDigit)
             size = group.count
             guard size == 3 || (size == 2 && separator == ",") else { return false }
-            whole = (Array(whole) + group)[...]
+            integerDigits = (Array(integerDigits) + group)[...]
             (rest, groupSeparator, isFormatted) = (after, separator, true)
         }
         return size == 3

@@ -30,7 +30,9 @@ struct ChannelRetention {
             let isAhead = release.number > active && release.number != serving.refused
             if isAhead, isCurrent || !catalog.isOpen(release, to: server) {
                 manifests.insert(release.manifest)
-                if let back = rollback(of: release.number) { manifests.insert(back) }
+                if let rollbackFiles = rollback(of: release.number) {
+                    manifests.insert(rollbackFiles)
+                }
             } else if isCurrent, server.isCoordinator {
                 manifests.insert(release.manifest)
             }
@@ -79,13 +81,13 @@ struct ChannelRetention {
             let times = [replacedFrom[.all], replacedFrom[release.audience]].compactMap { $0 }
             guard times.allSatisfy({ $0 > start }) else { continue }
             numbers.insert(release.number)
-            if isReleased(release) { replacedFrom[release.audience] = start }
+            if isOpenDownstream(release) { replacedFrom[release.audience] = start }
         }
         return numbers
     }
 
     /// Whether every server that gets its files from this one may activate the release.
-    private func isReleased(_ release: Release) -> Bool {
+    private func isOpenDownstream(_ release: Release) -> Bool {
         guard server.isCoordinator else { return catalog.isOpen(release, to: server) }
         return !catalog.isHalted(release)
             && release.stages.indices.allSatisfy { catalog.wasOpened($0, of: release) }

@@ -41,7 +41,7 @@ package struct ChannelRollout: Sendable {
     var damage: [Digest: ContentDamage]
     private var serving: ServingState
     /// The active release, if a wrong clock activated it before its time.
-    private var early: Release?
+    private var earlyRelease: Release?
     private var target: Target?
     private var download: Download?
     private var failure: Failure?
@@ -125,7 +125,9 @@ package struct ChannelRollout: Sendable {
         effects += offers()
         effects += checkActivationTime(at: time)
         effects += retarget(at: time)
-        if let early, let due = target?.release, due.number < early.number, canActivate(due) {
+        if let earlyRelease, let due = target?.release, due.number < earlyRelease.number,
+            canActivate(due)
+        {
             return effects + serving.revert(to: due)
         }
         if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
@@ -163,8 +165,8 @@ package struct ChannelRollout: Sendable {
 
     /// Notes an early activation, and stops serving the channel if no other release is due.
     private mutating func checkActivationTime(at time: RolloutTime) -> [RolloutEffect] {
-        let known = early
-        early = nil
+        let known = earlyRelease
+        earlyRelease = nil
         guard let active = release(serving.active), let latest = time.latest,
             active.activateAt > latest
         else { return [] }
@@ -172,7 +174,7 @@ package struct ChannelRollout: Sendable {
         guard dueRelease(before: active, at: time) != nil else {
             return [notice] + serving.deactivate()
         }
-        early = active
+        earlyRelease = active
         return known == active ? [] : [notice]
     }
 
@@ -222,7 +224,8 @@ package struct ChannelRollout: Sendable {
         }
         let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
-        let due: Release? = timeline.current ?? early.flatMap { dueRelease(before: $0, at: time) }
+        let due: Release? =
+            timeline.current ?? earlyRelease.flatMap { dueRelease(before: $0, at: time) }
         let next: Release? = due ?? missing ?? timeline.upcoming.first
         if next != target?.release {
             target = next.map { Target(release: $0, isDue: false) }
@@ -338,9 +341,9 @@ package struct ChannelRollout: Sendable {
 
     /// What is wrong with the files that are served.
     private var fault: String? {
-        if let early {
+        if let earlyRelease {
             let cause = failure?.reason ?? download?.stall ?? "returning to the release that is due"
-            return "activated before \(early.activateAt) by a wrong clock; \(cause)"
+            return "activated before \(earlyRelease.activateAt) by a wrong clock; \(cause)"
         }
         guard let damage = serving.manifest.flatMap({ self.damage[$0] }) else { return nil }
         let files = damage.files == 1 ? "1 file is" : "\(damage.files) files are"

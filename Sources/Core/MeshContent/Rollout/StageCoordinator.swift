@@ -36,19 +36,19 @@ struct StageCoordinator: Sendable {
                 let vote = owned.map { _ in
                     StageDecision.Vote(range: range, isEmpty: reports.isEmpty)
                 }
-                let consent = StageDecision(
+                let approval = StageDecision(
                     channel: channel, release: number, stage: stage, vote: vote)
                 // Only a failed probe halts the rollout. Other failures, such as a full disk, say
                 // nothing about the release and merely delay the stage.
                 if reports.contains(where: { $0?.phase == .refused && $0?.target == number }) {
                     decisions.append(StageDecision(channel: channel, release: number, stage: nil))
                 } else if reports.isEmpty {
-                    if vote != nil { decisions.append(consent) }
+                    if vote != nil { decisions.append(approval) }
                 } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {
-                    let since = healthySince[consent] ?? now
-                    healthy[consent] = since
+                    let since = healthySince[approval] ?? now
+                    healthy[approval] = since
                     if now.since(since) >= .seconds(release.holdSeconds) {
-                        decisions.append(consent)
+                        decisions.append(approval)
                     }
                 }
             }

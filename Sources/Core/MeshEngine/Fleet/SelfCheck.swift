@@ -141,8 +141,8 @@ struct SelfCheck {
             return !links.fleet.withdraws(scope, from: own.ticket)
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
         content.recordCounts = known.filter { listed.contains($0.key) }
-        let held: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
-        content.isComplete = store != nil && content.recordCounts.count == held
+        let scopeCount: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
+        content.isComplete = store != nil && content.recordCounts.count == scopeCount
         return content
     }
 

@@ -27,22 +27,22 @@ struct CounterCatchUp {
     private var firstRoundEnds: [LinkID: Instant] = [:]
     private var notifiedAt: [LinkID: Instant] = [:]
     /// The neighbours that are catching up, with the scopes that were reported to each.
-    private var behind: [LinkID: Set<Scope?>] = [:]
+    private var reportedScopes: [LinkID: Set<Scope?>] = [:]
     /// The scopes in which each neighbour has all that the centre had.
-    private var relayed: [LinkID: Set<Scope?>] = [:]
+    private var confirmedByCentre: [LinkID: Set<Scope?>] = [:]
 
     mutating func notify(_ link: Link, now: Instant, _ out: inout Output) {
         guard link.isSameSite, notifiedAt[link.id] == nil else { return }
         notifiedAt[link.id] = now
-        relayed[link.id] = nil
+        confirmedByCentre[link.id] = nil
         out.send(.catchingUp(true), to: link.id)
     }
 
     mutating func remove(_ id: LinkID) {
         firstRoundEnds[id] = nil
         notifiedAt[id] = nil
-        behind[id] = nil
-        relayed[id] = nil
+        reportedScopes[id] = nil
+        confirmedByCentre[id] = nil
     }
 
     mutating func receive(
@@ -52,18 +52,22 @@ struct CounterCatchUp {
         guard link.isSameSite else { return out.count(.rightsRefused) }
         switch message {
         case .catchingUp(true):
-            behind[link.id] = []
+            reportedScopes[link.id] = []
             if link.isCentral { return }
             evidence.forget { membership.member($0)?.isCentral == true }
             out.send(.centreConfirmed([]), to: link.id)
-        case .centreConfirmed([]?): relayed[link.id] = []
+        case .centreConfirmed([]?): confirmedByCentre[link.id] = []
         case .centreConfirmed(let scopes):
             // A neighbour first responds with an empty list. Any list before that is outdated.
-            if relayed[link.id] != nil { relayed[link.id] = scopes.map { Set($0) } ?? [nil] }
+            if confirmedByCentre[link.id] != nil {
+                confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [nil]
+            }
             evidence.forget { $0 == link.node }
         default:
-            behind[link.id] = nil
-            if relayed[link.id]?.contains(nil) != true { evidence.forget { $0 == link.node } }
+            reportedScopes[link.id] = nil
+            if confirmedByCentre[link.id]?.contains(nil) != true {
+                evidence.forget { $0 == link.node }
+            }
         }
         firstRoundEnds = [:]
     }
@@ -73,7 +77,7 @@ struct CounterCatchUp {
         now: Instant, _ out: inout Output
     ) {
         let directory: RightsDirectory = holders.directory
-        let isRelaying: Bool = !behind.isEmpty && !routes.links.own.ticket.isCentral
+        let isRelaying: Bool = !reportedScopes.isEmpty && !routes.links.own.ticket.isCentral
         let isOutdated: Bool = wasRestored || !directory.predecessors.isSubset(of: predecessors)
         wasRestored = false
         predecessors = directory.predecessors
@@ -121,9 +125,9 @@ struct CounterCatchUp {
         let confirmed: Set<Scope?> = centre.confirmed
         // Scopes beyond the limit wait for the report that covers all.
         let listed = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
-        for (id, reported) in behind.sorted(by: { $0.key < $1.key })
+        for (id, reported) in reportedScopes.sorted(by: { $0.key < $1.key })
         where !reported.contains(nil) && !confirmed.isSubset(of: reported) {
-            behind[id] = reported.union(confirmed)
+            reportedScopes[id] = reported.union(confirmed)
             out.send(.centreConfirmed(confirmed.contains(nil) ? nil : listed), to: id)
         }
     }
@@ -150,13 +154,15 @@ struct CounterCatchUp {
                     return !own.ticket.serves(site: site) || servers.contains { confirms($0.node) }
                         || witnesses.contains {
                             $0.certificate.ticket.serves(site: site)
-                                && (behind[$0.id] == nil || isOnline)
+                                && (reportedScopes[$0.id] == nil || isOnline)
                         }
                 }
         }
         return witnesses.contains { link in
-            if link.isCentral || (!needsAll && behind[link.id] == nil) { return true }
-            if let scopes = relayed[link.id] { return !scopes.isDisjoint(with: [scope, nil]) }
+            if link.isCentral || (!needsAll && reportedScopes[link.id] == nil) { return true }
+            if let scopes = confirmedByCentre[link.id] {
+                return !scopes.isDisjoint(with: [scope, nil])
+            }
             return routes.membership.claimsUplink(link.node)
                 && now.since(notifiedAt[link.id] ?? now) >= Self.responseTimeout
         }

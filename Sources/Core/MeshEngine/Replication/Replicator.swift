@@ -202,17 +202,17 @@ struct Replicator {
     ///
     /// - Returns: false if the message was parked.
     mutating func settle(
-        _ ticket: IngestTicket, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
+        _ request: IngestRequest, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
-        let message: CommitsMessage = ticket.message
+        let message: CommitsMessage = request.message
         if let end = outcome.provenTo { resume(after: .headers(message.log, through: end), &out) }
         if message.author.generation.isSummary, outcome.madeProgress || outcome.isFork {
             resume(after: .lineageSummary(message.log), &out)
         }
         guard
             receiver.settle(
-                ticket, outcome: outcome, on: id, credentials: &credentials, now: now, &out)
+                request, outcome: outcome, on: id, credentials: &credentials, now: now, &out)
         else { return false }
         let link: Link? = links[id]
         if outcome.isFork { out.emit(.note(.fork, id)) }
@@ -221,7 +221,7 @@ struct Replicator {
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
         if outcome.madeProgress { storeBackOff.stored(message.log) }
-        if outcome.isStoreFailure, !storeBackOff.hold(message.log, from: id, now: now) {
+        if outcome.isStoreFailure, !storeBackOff.add(message.log, from: id, now: now) {
             out.count(.logsHeldOverLimit)
         }
         guard outcome.refusal == nil, outcome.waitsFor == nil else { return true }
@@ -229,7 +229,7 @@ struct Replicator {
             out.count(.commitsGap)
             // A log in back-off is requested when that ends.
             if !receiver.pausedLogs.isPaused(message.log, now: now),
-                !storeBackOff.holds(message.log)
+                !storeBackOff.contains(message.log)
             {
                 antiEntropy.requestRound(id)
             }

@@ -29,7 +29,7 @@ struct RightsBroker {
     private var search: RightsSearch = RightsSearch()
     /// The number of each peer's requests that are delayed, or that the store has yet to decide.
     private var openRequests: [LinkID: Int] = [:]
-    private var delayed: [(until: Instant, link: LinkID, wish: RightsRequest)] = []
+    private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
     /// The writes that wait until this server may use its own rights.
     private var parked: [RightsSearch.WaitingWrite] = []
     private var routed: [RequestID: (at: Instant, link: LinkID)] = [:]
@@ -85,7 +85,7 @@ struct RightsBroker {
             out.emit(.rightsSought(write.number, from: mustWait(write) ? nil : own))
         }
         for entry in delayed where entry.until <= now {
-            out.emit(.transfer(entry.link, entry.wish))
+            out.emit(.transfer(entry.link, entry.request))
         }
         delayed.removeAll { $0.until <= now }
         for (id, arrival) in routed where now.since(arrival.at) >= Self.routedPeriod {

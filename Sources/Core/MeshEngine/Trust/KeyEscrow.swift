@@ -47,19 +47,19 @@ struct KeyEscrow {
 
     /// Takes a peer's receipt for this server's key, and has the peer's address stored.
     mutating func receive(
-        receipt name: Digest, on link: Link, membership: Membership, _ out: inout Output
+        receipt keyID: Digest, on link: Link, membership: Membership, _ out: inout Output
     ) {
-        guard keys.own?.keyID == name else { return out.count(.depositUnasked) }
+        guard keys.own?.keyID == keyID else { return out.count(.depositUnasked) }
         let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
         if keys.escrowed(with: link.certificate, at: address) { out.emit(.saveKeyHolder(address)) }
     }
 
-    mutating func receive(requestFor name: Digest, on link: Link, _ out: inout Output) {
+    mutating func receive(requestFor keyID: Digest, on link: Link, _ out: inout Output) {
         guard usage[link.id]?.lookups ?? 0 < EscrowState.perLinkMax else {
             return out.count(.keyWantedOverLimit)
         }
         usage[link.id, default: (0, 0)].lookups += 1
-        out.request(.findEscrowedKey(link.id, link.node, name))
+        out.request(.findEscrowedKey(link.id, link.node, keyID))
     }
 
     mutating func unlock(_ node: NodeID, host: String, now: Instant) {

@@ -61,9 +61,9 @@ package struct DialHistory: Sendable {
     /// An outage looks the same, so the costly minimal size is tried only after a short connection
     /// that carried almost nothing, and only for one connection at a time.
     package mutating func stalled(_ address: Address, after age: Duration, bytesDelivered: Int) {
-        let wasUseless = age < .seconds(180) && bytesDelivered < 8192
+        let carriedLittle = age < .seconds(180) && bytesDelivered < 8192
         update(address) { path in
-            let isStillTooLarge = wasUseless && path.segmentSize == Self.reducedSegment
+            let isStillTooLarge = carriedLittle && path.segmentSize == Self.reducedSegment
             path.segmentSize = isStillTooLarge ? Self.minimalSegment : Self.reducedSegment
         }
     }

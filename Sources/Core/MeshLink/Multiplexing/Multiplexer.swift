@@ -35,7 +35,7 @@ package struct Multiplexer {
     package var isReady: Bool { queue.byteCount > 0 && window.isOpen }
 
     /// The received blocks of incomplete messages. Pass them to `resume` on the peer's next link.
-    package var remainder: [RetainedBlock] { reassembler.remainder }
+    package var blocksToRetain: [RetainedBlock] { reassembler.blocksToRetain }
 
     /// Tells the peer which blocks arrived on an earlier link, so that it need not resend them.
     package mutating func resume(from blocks: [RetainedBlock]) {

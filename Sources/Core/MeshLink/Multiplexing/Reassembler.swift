@@ -25,7 +25,7 @@ struct Reassembler {
     }
 
     /// The blocks for the next link: those of partial messages, and adopted ones not yet used.
-    var remainder: [RetainedBlock] {
+    var blocksToRetain: [RetainedBlock] {
         let fresh = slots.flatMap { partial in
             RetainedBlock.ranges(in: partial).map { RetainedBlock(bytes: Array(partial[$0])) }
         }

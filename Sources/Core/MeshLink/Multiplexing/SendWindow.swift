@@ -28,7 +28,7 @@ struct SendWindow {
     private var period = (start: Instant(nanoseconds: 0), bytes: 0)
 
     private var inFlight: Int { sent - acknowledged }
-    private var horizon: Duration { (baseRoundTrip ?? .zero) * 3 + .seconds(1) }
+    private var periodLength: Duration { (baseRoundTrip ?? .zero) * 3 + .seconds(1) }
 
     var isOpen: Bool { inFlight < size }
     var hasRoomForChunk: Bool { inFlight < chunks.size }
@@ -41,7 +41,8 @@ struct SendWindow {
 
     /// Forgets the measured rate after an idle period: the path may have changed.
     mutating func restartIfIdle(now: Instant) {
-        guard inFlight < MultiplexMessage.acknowledgeAfter, now.since(period.start) > horizon * 2
+        guard inFlight < MultiplexMessage.acknowledgeAfter,
+            now.since(period.start) > periodLength * 2
         else { return }
         size = min(size, Self.initial)
         chunks = ChunkWindow()
@@ -71,7 +72,7 @@ struct SendWindow {
         if inFlight < MultiplexMessage.acknowledgeAfter { probe = nil }
         let delivered = min(period.bytes + Self.sizeMin, Self.sizeMax)
         size = max(size, delivered)
-        if now.since(period.start) >= horizon {
+        if now.since(period.start) >= periodLength {
             size = max(delivered, size * 3 / 4)
             period = (now, 0)
         }

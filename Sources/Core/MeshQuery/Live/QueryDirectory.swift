@@ -50,7 +50,9 @@ package struct QueryDirectory: Sendable {
         if case .one(let site) = query.sites {
             let own = Term(termKey: .value(.site, .text(site)))
             let shared = Term(termKey: .value(.site, .text("")))
-            if byFields == nil || load(of: [own]) < load(of: chosen) { chosen = [own, shared] }
+            if byFields == nil || queryCount(of: [own]) < queryCount(of: chosen) {
+                chosen = [own, shared]
+            }
         }
         terms.formUnion(chosen)
         termsByQuery[id] = terms
@@ -87,7 +89,9 @@ package struct QueryDirectory: Sendable {
         case .not: return nil
         case .element(let list, let part): return cover(part, in: list)
         case .all(let parts):
-            return parts.compactMap { cover($0, in: list) }.min { load(of: $0) < load(of: $1) }
+            return parts.compactMap { cover($0, in: list) }.min {
+                queryCount(of: $0) < queryCount(of: $1)
+            }
         case .any(let parts):
             for part in parts {
                 guard let partTerms = cover(part, in: list) else { return nil }
@@ -112,7 +116,7 @@ package struct QueryDirectory: Sendable {
         return terms.count <= Self.termsMax ? terms : nil
     }
 
-    private func load(of terms: Set<Term>) -> Int {
+    private func queryCount(of terms: Set<Term>) -> Int {
         terms.map { tables[$0.termKey]?.count(at: $0.prefix) ?? 0 }.max() ?? 0
     }
 }

@@ -30,6 +30,6 @@ package struct CounterComparison: Sendable {
     package func confirms(_ scope: Scope?) -> Bool {
         guard complete.isSuperset(of: basis) else { return false }
         guard let scope else { return complete.isSuperset(of: counters) }
-        return complete.contains(scope) || (scope.isOfGroup && !counters.contains(scope))
+        return complete.contains(scope) || (scope.hasGroupAudience && !counters.contains(scope))
     }
 }

@@ -125,7 +125,7 @@ package struct CounterRights: Sendable {
 
     /// The amount that a giver must add to a transfer, because `chargeDebts` would deduct it from
     /// the receiver or it would pay off the receiver's own debt.
-    package func surcharge(from giver: NodeID, to receiver: NodeID) -> Int64 {
+    package func debtCompensation(from giver: NodeID, to receiver: NodeID) -> Int64 {
         let source: UInt64 = CounterCell.Transfer.shortID(of: giver)
         let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)
         let charge: Int128 = charges[source] ?? 0

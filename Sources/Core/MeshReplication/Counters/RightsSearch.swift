@@ -68,7 +68,7 @@ package struct RightsSearch: Sendable {
     package static let holderTimeout: Duration = .milliseconds(200)
     /// The time for the last holder, if it is at another site.
     private static let farTimeout: Duration = .seconds(1)
-    private static let interestPeriod: Duration = .seconds(1)
+    private static let competitionPeriod: Duration = .seconds(1)
     /// Writes beyond this limit are completed at once, without rights.
     package static let waitingMax: Int = 4096
     /// The limit of `WaitingWrite.further`. It is lower than a link's limit of open requests.
@@ -157,7 +157,7 @@ package struct RightsSearch: Sendable {
     /// because the rights may have moved.
     package mutating func tick(now: Instant, distance: (UInt64) -> Distance?) -> [Effect] {
         if !lastSought.isEmpty {
-            lastSought = lastSought.filter { now.since($0.value) < Self.interestPeriod }
+            lastSought = lastSought.filter { now.since($0.value) < Self.competitionPeriod }
         }
         func isLate(_ wait: Waiting) -> Bool { now >= wait.deadline || wait.write.isExpired(now) }
         let late: [Waiting] = waiting.filter(isLate)

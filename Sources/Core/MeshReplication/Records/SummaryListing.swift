@@ -24,7 +24,7 @@ struct SummaryListing: Hashable, Sendable {
         (first.map { [$0] } ?? []) + others.map { Position(summary: $0, index: $1) }
     }
 
-    func contains(where predicate: (_ seal: WriterGeneration, _ index: Int) -> Bool) -> Bool {
+    func contains(where predicate: (_ summary: WriterGeneration, _ index: Int) -> Bool) -> Bool {
         first.map { predicate($0.summary, $0.index) } == true
             || others.contains { predicate($0, $1) }
     }
@@ -39,7 +39,7 @@ struct SummaryListing: Hashable, Sendable {
 
     /// - Parameter through: Returns the sequence number at an index of a remaining summary.
     mutating func remove(
-        summary: WriterGeneration, through: (_ seal: WriterGeneration, _ index: Int) -> UInt64
+        summary: WriterGeneration, through: (_ summary: WriterGeneration, _ index: Int) -> UInt64
     ) {
         if first?.summary == summary {
             first = others.min { $0.key < $1.key }.map { Position(summary: $0, index: $1) }

@@ -264,7 +264,10 @@ extension SyncSession {
         scopes theirs: [SyncPart.ScopeEntry], _ index: some RecordIndex,
         _ outcome: inout Outcome
     ) throws {
-        guard theirs.allSatisfy({ $0.scope.isOfGroup || mayShare($0.scope) || wasShared($0.scope) })
+        guard
+            theirs.allSatisfy({
+                $0.scope.hasGroupAudience || mayShare($0.scope) || wasShared($0.scope)
+            })
         else {
             throw SyncViolation.unknownScope
         }

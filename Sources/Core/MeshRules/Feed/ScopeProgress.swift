@@ -43,9 +43,9 @@ package struct ScopeProgress: Sendable {
     package init?(_ checkpoint: Checkpoint, in scope: Scope, held: [LogName]) {
         self.init(filter: 0)
         for log in held {
-            guard let told = checkpoint.progress(of: log) else { continue }
-            advance(log.author, to: told.through)
-            logs[LogTag(log.author)]?.commit = told.commit
+            guard let delivered = checkpoint.progress(of: log) else { continue }
+            advance(log.author, to: delivered.through)
+            logs[LogTag(log.author)]?.commit = delivered.commit
         }
         guard logs.count == checkpoint.counts[scope] ?? 0 else { return nil }
     }

@@ -7,14 +7,14 @@ internal import MeshReplication
 /// that this node has lost unnoticed) and receipt numbers that were issued twice.
 struct IncidentDetector {
     /// The metadata key of the last time at which the database was known to be incomplete.
-    private static let refillTimeKey: String = "refilled"
+    private static let lastIncompleteKey: String = "refilled"
 
     let node: NodeID
     let missing: MissingRecords
     let wall: UInt64
 
     static func addReads(ofOwn records: [[Record]], in scope: Scope, to reads: inout ReadSet) {
-        reads.metadata.insert(refillTimeKey)
+        reads.metadata.insert(lastIncompleteKey)
         for number in records.joined().compactMap({ SerialNumber($0.extensions) }) {
             reads.metadata.formUnion(SeriesAllocator.metadataKeys(of: number, in: scope))
         }
@@ -25,7 +25,7 @@ struct IncidentDetector {
         if input.missing.isExtentUnknown || !input.missing.scopes.isEmpty,
             work.counts.ingested + work.counts.written > 0
         {
-            work.setMetadata(refillTimeKey, to: Array(String(input.wall).utf8))
+            work.setMetadata(lastIncompleteKey, to: Array(String(input.wall).utf8))
         }
         var found: Findings = work.findings
         if found.incidents.isEmpty { return found }
@@ -59,11 +59,11 @@ struct IncidentDetector {
         if header.scope.isBuiltIn || missing.mayAffect(header.scope) { return }
         // A peer that was offline during a deliberate restore returns its records late.
         let stored: String = String(
-            decoding: work.metadata(Self.refillTimeKey) ?? [], as: UTF8.self)
+            decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.
-        let refilled: UInt64 = UInt64(stored).flatMap { $0 <= wall ? $0 : nil } ?? 0
+        let lastIncomplete: UInt64 = UInt64(stored).flatMap { $0 <= wall ? $0 : nil } ?? 0
         for (sequence, record) in zip(commit.commit.sequences, commit.records)
-        where record.stamp.milliseconds > refilled {
+        where record.stamp.milliseconds > lastIncomplete {
             let dot: Dot = Dot(author: header.author, sequence: sequence)
             work.report(.rollback, record.key, in: header.scope, at: dot)
             checkNumber(of: record, in: header.scope, at: dot, &work)

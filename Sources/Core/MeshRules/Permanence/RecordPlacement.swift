@@ -108,7 +108,7 @@ extension FleetState {
     ///
     /// - Parameter history: the server's certificates, the newest first.
     package func hasLost(_ scope: Scope, history: [Certificate]) -> Bool {
-        guard scope.isOfGroup, let newest = history.first, !newest.ticket.isCentral,
+        guard scope.hasGroupAudience, let newest = history.first, !newest.ticket.isCentral,
             !current(newest).allows(.read, scope)
         else { return false }
         return history.contains { cumulative($0).allows(.read, scope) }

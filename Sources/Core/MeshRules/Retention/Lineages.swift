@@ -11,9 +11,9 @@ extension LogFamily {
     /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time. A log
     ///   without records cannot be dated, and other servers may hold an attacker's records of it.
     /// - Returns: False for a lineage summary that a first commit contradicts.
-    func isReliedOn(_ generation: WriterGeneration, isByTime: Bool) -> Bool {
+    func isReliedOn(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
         let lineage = heads[generation]?.inherits ?? []
-        guard generation.isSummary else { return !isByTime && !lineage.isEmpty }
+        guard generation.isSummary else { return !hasTimeLimit && !lineage.isEmpty }
         return lineage.enumerated().allSatisfy { index, entry in
             guard let head = heads[entry.generation], head.frontier > 0, head.hasFirstCommit else {
                 return true

@@ -66,7 +66,7 @@ extension WriteRequest {
     package func fence(for reason: RequestFence.Reason) -> RequestFence? {
         guard let identity else { return nil }
         return RequestFence(
-            requestID: identity.name, fingerprint: identity.fingerprint, reason: reason,
+            requestID: identity.id, fingerprint: identity.fingerprint, reason: reason,
             scopes: ([first] + others).map(\.scope))
     }
 }

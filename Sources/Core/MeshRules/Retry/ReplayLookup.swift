@@ -21,7 +21,7 @@ struct ReplayLookup {
 
     /// The receipts that this server returned before, unless a rebuild has lost the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
-        guard let identity = part.identity, let stored = work.idempotencyEntry(part.entries.own)
+        guard let identity = part.identity, let stored = work.idempotencyEntry(part.entryKeys.own)
         else {
             return nil
         }
@@ -80,7 +80,7 @@ struct ReplayLookup {
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let identity = part.identity else { return false }
-            if work.idempotencyEntry(part.entries.own)?.request == identity.hash { return true }
+            if work.idempotencyEntry(part.entryKeys.own)?.request == identity.hash { return true }
             if recordedReceipts(for: part, in: work) != nil { return true }
             for index in part.writes.indices {
                 guard let increment = part.increment(at: index) else { continue }
@@ -95,7 +95,7 @@ struct ReplayLookup {
     /// Whether a neighbour has applied a different request under the same idempotency key.
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
         guard let identity = part.identity,
-            let stored = work.idempotencyEntry(part.entries.neighbours),
+            let stored = work.idempotencyEntry(part.entryKeys.neighbours),
             let trace = stored.trace
         else { return false }
         return trace.fingerprint != identity.fingerprint
@@ -110,7 +110,7 @@ struct ReplayLookup {
         let live: [HeldVersion] = work.live(write.key, in: part.scope)
         for version in live {
             let record: Record = version.record
-            guard let carried = RequestInfo(record.extensions), carried.id == identity.name,
+            guard let carried = RequestInfo(record.extensions), carried.id == identity.id,
                 carried.index == part.start + index, record.kind == write.kind,
                 record.contentType == write.contentType, record.body == write.body
             else { continue }
@@ -123,7 +123,7 @@ struct ReplayLookup {
 
     private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
         guard let identity = part.identity,
-            let stored = work.idempotencyEntry(part.entries.neighbours),
+            let stored = work.idempotencyEntry(part.entryKeys.neighbours),
             stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
             NeighbourRequest.matches(stored, part, fingerprint: identity.fingerprint)
         else { return nil }
@@ -182,7 +182,7 @@ struct ReplayLookup {
 
     /// Whether some server has counted an increment. Throws if its ID was used for another amount.
     func isCounted(
-        _ increment: NamedIncrement, by counter: CounterView, in work: Workspace
+        _ increment: KeyedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         if Self.dot(counting: increment.value, among: counter.active, entries: entries) != nil {
@@ -195,7 +195,7 @@ struct ReplayLookup {
     /// The receipt for an increment that a cell lists, or that this server remembers from one.
     ///
     /// - Returns: Nil if the increment is new, or a revocation has removed it.
-    func receipt(for increment: NamedIncrement, in work: Workspace) -> Receipt? {
+    func receipt(for increment: KeyedIncrement, in work: Workspace) -> Receipt? {
         let live: [HeldVersion] = work.live(increment.counter)
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         return Self.dot(counting: increment.value, among: live, entries: entries).map {
@@ -215,9 +215,9 @@ struct ReplayLookup {
     }
 
     /// The idempotency entries of an increment, except those whose records are revoked or lost.
-    private func entries(for increment: NamedIncrement, in work: Workspace) -> [IdempotencyEntry] {
+    private func entries(for increment: KeyedIncrement, in work: Workspace) -> [IdempotencyEntry] {
         let (scope, key) = (increment.counter.scope, increment.counter.key)
-        let names: [String] = [increment.entries.own, increment.entries.neighbours]
+        let names: [String] = [increment.entryKeys.own, increment.entryKeys.neighbours]
         return names.compactMap { work.idempotencyEntry($0) }.filter { entry in
             !isRevoked(entry, of: scope, in: work)
                 && (!mayBeLost(entry, of: scope)

@@ -7,7 +7,7 @@ internal import MeshReplication
 /// Identifies a request across retries, by hashes of its idempotency key and of its content. The
 /// static functions build the lookup keys of idempotency entries, which store responses.
 final class RequestIdentity: Sendable {
-    let name: [UInt8]
+    let id: [UInt8]
     let hash: Digest
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
@@ -16,26 +16,26 @@ final class RequestIdentity: Sendable {
     let fenceName: String
 
     init(_ idempotency: (name: String, request: Digest)) {
-        name = RequestInfo.id(of: idempotency.name)
+        id = RequestInfo.id(of: idempotency.name)
         hash = idempotency.request
         fingerprint = RequestFingerprint(of: hash)
         fingerprintField = fingerprint.field
-        fenceName = FenceTable.entryName(name, fingerprint)
+        fenceName = FenceTable.entryName(id, fingerprint)
     }
 
     /// The entry of a request that this server applied.
-    static func ownEntry(_ name: [UInt8], in scope: Scope) -> String {
-        Hex.encode(name) + " " + scope.description
+    static func ownEntry(_ id: [UInt8], in scope: Scope) -> String {
+        Hex.encode(id) + " " + scope.description
     }
 
     /// The entry of a request that a neighbour's records show.
-    static func neighbourEntry(_ name: [UInt8], in scope: Scope) -> String {
-        IdempotencyEntry.neighbourPrefix + ownEntry(name, in: scope)
+    static func neighbourEntry(_ id: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + ownEntry(id, in: scope)
     }
 
     /// The entry of a request that several servers have applied.
-    static func attemptsEntry(_ name: [UInt8], in scope: Scope) -> String {
-        IdempotencyEntry.neighbourPrefix + "=" + ownEntry(name, in: scope)
+    static func attemptsEntry(_ id: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + "=" + ownEntry(id, in: scope)
     }
 }
 
@@ -50,19 +50,19 @@ extension IdempotencyEntry {
 /// one node totals its increments of a counter, by writer generation.
 enum IncrementEntries {
     /// The entry of an increment that a neighbour's cell has listed.
-    static func neighbourEntry(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        names(name, of: key, in: scope).neighbours
+    static func neighbourEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        names(id, of: key, in: scope).neighbours
     }
 
     /// The entry of an increment that this server applied.
-    static func ownEntry(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        names(name, of: key, in: scope).own
+    static func ownEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        names(id, of: key, in: scope).own
     }
 
-    static func names(_ name: UInt64, of key: RecordKey, in scope: Scope)
+    static func names(_ id: UInt64, of key: RecordKey, in scope: Scope)
         -> (own: String, neighbours: String)
     {
-        var stem = String(name, radix: 16)
+        var stem = String(id, radix: 16)
         stem.reserveCapacity(112)
         stem += " "
         stem += scope.description

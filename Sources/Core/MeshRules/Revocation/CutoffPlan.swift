@@ -16,7 +16,7 @@ package struct CutoffPlan {
     private let family: LogFamily
     private let since: UInt64?
     private var through: UInt64
-    private var holdsRecords = false
+    private var hasRecords = false
 
     /// Returns nil for a log of signed documents, which survive their author's revocation.
     ///
@@ -29,12 +29,12 @@ package struct CutoffPlan {
     }
 
     /// Whether later commits change nothing.
-    package var isDecided: Bool { since == nil ? holdsRecords : through < frontier }
+    package var isDecided: Bool { since == nil ? hasRecords : through < frontier }
 
     /// Takes the next commit, with the records that are held of it. Superseded ones count, since
     /// the revocation may bring them back.
     package mutating func add(_ header: CommitHeader, records: [Record]) {
-        if !records.isEmpty { holdsRecords = true }
+        if !records.isEmpty { hasRecords = true }
         if let since, records.contains(where: { Self.time(of: $0).milliseconds >= since }) {
             through = min(through, header.first - 1)
         }
@@ -49,24 +49,26 @@ package struct CutoffPlan {
     /// Returns the cutoff and the encoded lists of its inventory, which is empty if it could be
     /// incomplete. Returns nil if the log has no records and no other log depends on it.
     package func cutoff(
-        of held: HeldHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
-    ) -> (cut: Revocation.Cutoff, lists: [[UInt8]])? {
+        of headers: HeldHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
+    ) -> (cutoff: Revocation.Cutoff, lists: [[UInt8]])? {
         let generation = log.author.generation
-        guard holdsRecords || family.isReliedOn(generation, isByTime: since != nil) else {
+        guard hasRecords || family.isReliedOn(generation, hasTimeLimit: since != nil) else {
             return nil
         }
-        let lists = isComplete(held.chain, corruption) ? lists(of: held, in: mesh) : []
-        let names = lists.map(Inventory.name)
+        let lists =
+            knowsAllCommits(headers.chain, corruption) ? inventoryLists(of: headers, in: mesh) : []
+        let listHashes = lists.map(Inventory.name)
         return (
             Revocation.Cutoff(
-                scope: log.scope, generation: generation, through: through, lists: names), lists
+                scope: log.scope, generation: generation, through: through, lists: listHashes),
+            lists
         )
     }
 
     /// Whether this server knows the hash of every valid commit. It does not if the log is corrupt.
     /// Nor does it if a truncated log has a gap: peers never send superseded commits, and the
     /// revocation may make those live again.
-    private func isComplete(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
+    private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
         guard let head = family.heads[log.author.generation], head.firstHole == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
         else { return false }
@@ -79,9 +81,9 @@ package struct CutoffPlan {
 
     /// Encodes the inventory. It includes the headers that prove forks, and the commits known only
     /// by the hash in their successor, since another server may store those.
-    private func lists(of held: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
+    private func inventoryLists(of headers: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
         var valid: [Digest] = []
-        for header in held.chain + held.evidence.map(\.header) {
+        for header in headers.chain + headers.evidence.map(\.header) {
             if header.first <= through + 1, header.first > 1 { valid.append(header.previous) }
             if header.last <= through { valid.append(header.id(in: mesh)) }
         }

@@ -11,20 +11,20 @@ package struct CopyIdentity: Sendable {
 
     private let copyID: UInt64
     private let certificate: [UInt8]
-    private let isRefilling: Bool
+    private let isNewOrRestored: Bool
 
     /// - Parameter copyID: A value from the storage backend that changes if the database is copied.
-    package init(copyID: UInt64, certificate: [UInt8], isRefilling: Bool) {
+    package init(copyID: UInt64, certificate: [UInt8], isNewOrRestored: Bool) {
         self.copyID = copyID
         self.certificate = Blake2b.hash(certificate).array
-        self.isRefilling = isRefilling
+        self.isNewOrRestored = isNewOrRestored
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.append(certificate)
         writer.u64(copyID)
-        writer.u8(isRefilling ? 1 : 0)
+        writer.u8(isNewOrRestored ? 1 : 0)
         return writer.bytes
     }
 
@@ -32,13 +32,13 @@ package struct CopyIdentity: Sendable {
     ///
     /// - Parameter stored: The identity that it stored; nil after release 0.3.0 or earlier.
     package func continues(_ stored: [UInt8]?) -> Bool {
-        guard let stored else { return !isRefilling }
+        guard let stored else { return !isNewOrRestored }
         let own: [UInt8] = encoded
-        guard stored.count == own.count, !isRefilling || stored.last == own.last else {
+        guard stored.count == own.count, !isNewOrRestored || stored.last == own.last else {
             return false
         }
         if stored.dropLast() == own.dropLast() { return true }
         // An approval or a new enrolment rewrites the certificate, which changes the copy ID too.
-        return !isRefilling && !stored.starts(with: certificate)
+        return !isNewOrRestored && !stored.starts(with: certificate)
     }
 }

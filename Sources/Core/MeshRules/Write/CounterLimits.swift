@@ -41,11 +41,11 @@ struct CounterLimits {
         // Bounded: both are below 2^53.
         let wanted: Int64 = -amount - planned.added.amount
         guard own < wanted else { return }
-        let ownName = CounterCell.Transfer.shortID(of: author.node)
+        let ownID = CounterCell.Transfer.shortID(of: author.node)
         let lacking: Int64 = min(wanted - own, CounterSpecification.amountMax)
         // If the whole counter is too low, no peer is asked for rights that it could still use.
         let holders: [CounterRights.Holder] =
-            value < wanted ? [] : rights.holders.filter { $0.shortID != ownName }
+            value < wanted ? [] : rights.holders.filter { $0.shortID != ownID }
         throw .floor(
             FloorShortage(
                 lacking: RightsMessage(name.scope, name.key, amount: lacking), value: value,

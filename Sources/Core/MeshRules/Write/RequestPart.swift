@@ -10,7 +10,7 @@ internal import MeshReplication
 final class RequestPart: Sendable {
     let scope: Scope
     let writes: [Write]
-    let objection: WriteRefusal?
+    let validationError: WriteRefusal?
     let validator: PatchResult.Validator?
     let positions: BatchPositions
     /// The index of this part's first write in the request.
@@ -18,36 +18,38 @@ final class RequestPart: Sendable {
     /// The number of writes in all parts of the request.
     let count: Int
     let identity: RequestIdentity?
-    let author: Author?
+    let requiredAuthor: Author?
     let isDryRun: Bool
     /// The keys of the responses that this server and its neighbours gave to earlier attempts. Both
     /// are empty if the request has no idempotency key.
-    let entries: (own: String, neighbours: String)
+    let entryKeys: (own: String, neighbours: String)
     let origin: WriteOrigin?
-    private let increments: [NamedIncrement?]
+    private let increments: [KeyedIncrement?]
 
     init(_ part: WriteRequest.Part, of request: WriteRequest, start: Int) {
         (scope, writes, positions) = (part.scope, part.writes, part.positions)
-        (objection, validator) = (part.objection, part.validator)
+        (validationError, validator) = (part.validationError, part.validator)
         (self.start, count, isDryRun) = (start, request.count, request.isDryRun)
-        (identity, author, origin) = (request.identity, request.author, request.origin)
-        guard let name = request.identity?.name else {
-            entries = ("", "")
+        (identity, requiredAuthor, origin) = (
+            request.identity, request.requiredAuthor, request.origin
+        )
+        guard let requestID = request.identity?.id else {
+            entryKeys = ("", "")
             increments = []
             return
         }
-        let own: String = RequestIdentity.ownEntry(name, in: part.scope)
-        entries = (own, IdempotencyEntry.neighbourPrefix + own)
+        let own: String = RequestIdentity.ownEntry(requestID, in: part.scope)
+        entryKeys = (own, IdempotencyEntry.neighbourPrefix + own)
         increments = part.writes.indices.map { index in
             guard case .increment(let amount, _) = part.writes[index].effect else { return nil }
-            return NamedIncrement(
-                Increment(id: Increment.id(of: name, at: start + index), amount: amount),
+            return KeyedIncrement(
+                Increment(id: Increment.id(of: requestID, at: start + index), amount: amount),
                 of: KeyName(scope: part.scope, key: part.writes[index].key))
         }
     }
 
     /// Returns nil if the write is not an increment, or if the request has no idempotency key.
-    func increment(at index: Int) -> NamedIncrement? {
+    func increment(at index: Int) -> KeyedIncrement? {
         increments.isEmpty ? nil : increments[index]
     }
 
@@ -56,22 +58,22 @@ final class RequestPart: Sendable {
         if identity == nil, origin == nil { return .none }
         let originFields = origin.map { [$0.field] } ?? []
         guard let identity else { return Extensions(originFields) }
-        let name = RequestInfo(
-            id: identity.name, index: start + index, count: count, isNew: isNew)
+        let info = RequestInfo(
+            id: identity.id, index: start + index, count: count, isNew: isNew)
         return Extensions(
-            (withFingerprint ? [name.field, identity.fingerprintField] : [name.field])
+            (withFingerprint ? [info.field, identity.fingerprintField] : [info.field])
                 + originFields)
     }
 }
 
 /// A counter increment, with the keys under which earlier attempts of it are recorded.
-final class NamedIncrement: Sendable {
+final class KeyedIncrement: Sendable {
     let value: Increment
     let counter: KeyName
-    let entries: (own: String, neighbours: String)
+    let entryKeys: (own: String, neighbours: String)
 
     init(_ value: Increment, of counter: KeyName) {
         (self.value, self.counter) = (value, counter)
-        entries = IncrementEntries.names(value.id, of: counter.key, in: counter.scope)
+        entryKeys = IncrementEntries.names(value.id, of: counter.key, in: counter.scope)
     }
 }

@@ -51,8 +51,8 @@ struct RequestWriter {
                     SeriesAllocator.addReads(of: series, in: part.scope, to: &reads)
                 }
                 if let increment = part.increment(at: index) {
-                    reads.idempotency.insert(increment.entries.own)
-                    reads.idempotency.insert(increment.entries.neighbours)
+                    reads.idempotency.insert(increment.entryKeys.own)
+                    reads.idempotency.insert(increment.entryKeys.neighbours)
                 }
             }
             if let name = SystemNamespaces.policyKey(of: part.scope.namespace) {
@@ -60,8 +60,8 @@ struct RequestWriter {
             }
             reads.families.insert(LogFamilyID(scope: part.scope, node: node))
             if let identity = part.identity {
-                reads.idempotency.insert(part.entries.own)
-                reads.idempotency.insert(part.entries.neighbours)
+                reads.idempotency.insert(part.entryKeys.own)
+                reads.idempotency.insert(part.entryKeys.neighbours)
                 reads.idempotency.insert(identity.fenceName)
             }
         }
@@ -82,7 +82,7 @@ struct RequestWriter {
         } catch {
             throw replays.qualify(error, of: parts, rights: rights, in: work)
         }
-        if let author = first.author, author != writer.author.current {
+        if let author = first.requiredAuthor, author != writer.author.current {
             for case .write in plans { throw .generationEnded }
         }
         if parts.contains(where: { $0.writes.contains { $0.series != nil } }) {
@@ -115,7 +115,7 @@ struct RequestWriter {
             }
             if replays.isKeyReusedAtNeighbour(by: part, in: work) { throw .idempotencyMismatch }
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
-            if let objection = part.objection { throw objection }
+            if let invalid = part.validationError { throw invalid }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
@@ -212,8 +212,8 @@ struct RequestWriter {
                 last = append(
                     content, shared, to: target, with: &writer, in: &work, followUps: &followUps)
             }
-        case .increment(let named):
-            let (name, increment) = (named.counter, named.value)
+        case .increment(let keyed):
+            let (name, increment) = (keyed.counter, keyed.value)
             let dot: Dot = writer.nextDot(
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)
@@ -294,7 +294,7 @@ struct RequestWriter {
         guard let identity = part.identity else { return }
         if !plan.replaysIncrements {
             work.storeEntry(
-                part.entries.own,
+                part.entryKeys.own,
                 IdempotencyEntry(
                     request: identity.hash, receipts: receipts.map(\.compacted), trace: trace))
         }
@@ -306,7 +306,7 @@ struct RequestWriter {
             let count = IncrementEntries.count(
                 of: dot.author, among: work.live(key, in: part.scope))
             work.storeEntry(
-                increment.entries.own,
+                increment.entryKeys.own,
                 IncrementEntries.entry(increment.value, at: dot, count: count, trace: trace))
         }
     }

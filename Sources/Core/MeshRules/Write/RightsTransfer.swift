@@ -60,7 +60,7 @@ struct RightsTransfer {
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
         // Bounded: both are below 2^53.
-        let amount: Int64 = gift + rights.surcharge(from: own, to: request.receiver)
+        let amount: Int64 = gift + rights.debtCompensation(from: own, to: request.receiver)
         let transfer = CounterCell.Transfer(
             to: CounterCell.Transfer.shortID(of: request.receiver), amount: amount)
         write(

@@ -38,14 +38,14 @@ enum PlannedWrite {
     /// No record, because there is nothing to delete.
     case nothing
     /// No record, because the increment has been counted before.
-    case replayedIncrement(NamedIncrement)
+    case replayedIncrement(KeyedIncrement)
     /// No record, because the log already has this request's entry.
     indirect case replayedEntry(Receipt)
     case record(PartialWrite)
     /// A record for each field that changes, and possibly one for the object as a whole.
     case fields([PartialWrite])
     /// The next state of this node's cell.
-    case increment(NamedIncrement)
+    case increment(KeyedIncrement)
 
     var contents: [PartialWrite] {
         if case .fields(let contents) = self { return contents }

@@ -51,7 +51,7 @@ struct WritePlanner {
             if records > 0 {
                 plan.recordCount += records
                 plan.byteCount += size(
-                    of: step, for: write, key: key, isNamed: part.identity != nil)
+                    of: step, for: write, key: key, hasRequestID: part.identity != nil)
                 plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
                 if write.series != nil { plan.byteCount += SerialNumber.fieldByteCountMax }
                 if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
@@ -208,7 +208,7 @@ struct WritePlanner {
     ) throws(WriteRefusal) {
         guard
             write.condition == .none
-                || write.condition.holds(of: key.entityTag, holdsValue: key.holdsValue)
+                || write.condition.isMet(by: key.entityTag, holdsValue: key.holdsValue)
         else { throw .preconditionFailed(current: key.entityTag) }
         guard merge == .log, key.written != nil || !key.stored.isEmpty else { return }
         let isPolicy: Bool =
@@ -218,10 +218,10 @@ struct WritePlanner {
 
     /// An upper bound of the bytes of a write's records.
     private func size(
-        of step: PlannedWrite, for write: Write, key: PlannedKey, isNamed: Bool
+        of step: PlannedWrite, for write: Write, key: PlannedKey, hasRequestID: Bool
     ) -> Int {
         func record(body: Int, field: Int = 0, context: Int) -> Int {
-            4 + field + (isNamed ? RequestInfo.fieldByteCount : 0)
+            4 + field + (hasRequestID ? RequestInfo.fieldByteCount : 0)
                 + Record.size(
                     key: write.key.utf8.count, contentType: write.contentType.utf8.count,
                     body: body, context: min(context, Context.entriesMax))

@@ -73,16 +73,16 @@ package struct Write: Sendable {
         case both(Condition, Condition)
 
         /// - Parameter state: The key's entity tag; nil if the key has no record.
-        func holds(of state: String?, holdsValue: Bool) -> Bool {
+        func isMet(by etag: String?, holdsValue: Bool) -> Bool {
             switch self {
             case .none: true
-            case .matches(let tags): state.map { tags.contains($0) } ?? false
+            case .matches(let tags): etag.map { tags.contains($0) } ?? false
             case .holdsValue: holdsValue
             case .holdsNone: !holdsValue
-            case .differs(let tags): state.map { !tags.contains($0) } ?? true
+            case .differs(let tags): etag.map { !tags.contains($0) } ?? true
             case .both(let first, let second):
-                first.holds(of: state, holdsValue: holdsValue)
-                    && second.holds(of: state, holdsValue: holdsValue)
+                first.isMet(by: etag, holdsValue: holdsValue)
+                    && second.isMet(by: etag, holdsValue: holdsValue)
             }
         }
     }
@@ -111,7 +111,7 @@ package struct WriteRequest: Sendable {
         package var writes: [Write]
         /// A validation error that the caller has found, which refuses the request. It is ignored
         /// for a retry of applied writes, which must succeed even if the schema has changed since.
-        package var objection: WriteRefusal?
+        package var validationError: WriteRefusal?
         /// Validates the objects that the patches would produce. Retries are exempt, as above.
         package var validator: PatchResult.Validator?
         /// Lets a refusal name the write of a batch that caused it.
@@ -138,7 +138,7 @@ package struct WriteRequest: Sendable {
     package var isRetry: Bool = false
     /// If set, the request is refused unless this server still writes as this author. That puts the
     /// records in the same log as earlier ones, as the chunks of a file require.
-    package var author: Author?
+    package var requiredAuthor: Author?
     /// Whether to validate without writing. Only writes that were applied before get receipts.
     package var isDryRun: Bool = false
 

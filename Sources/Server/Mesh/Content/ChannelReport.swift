@@ -28,7 +28,7 @@ package struct ChannelReport: Sendable {
     /// The rate of the current download, in bytes per second.
     package let rate: Double
     /// The other servers' latest status, with the time of writing by their own clocks.
-    package let others: [(node: NodeID, line: ChannelProgress, milliseconds: UInt64)]
+    package let others: [(node: NodeID, status: ChannelProgress, milliseconds: UInt64)]
 
     /// Nil for a channel without a known release.
     init?(_ name: String, _ worker: ContentWorker) {
@@ -49,7 +49,7 @@ package struct ChannelReport: Sendable {
                 hasPendingStage: pending.contains(release.number))
         }
         rate = worker.meters[name]?.bytesPerSecond ?? 0
-        var others: [(node: NodeID, line: ChannelProgress, milliseconds: UInt64)] = []
+        var others: [(node: NodeID, status: ChannelProgress, milliseconds: UInt64)] = []
         for node in rollout.statuses.keys.sorted() where node != rollout.server.node {
             guard let status = rollout.statuses[node]?.first(where: { $0.channel == name }) else {
                 continue

@@ -57,7 +57,7 @@ struct ErasureHolders {
             let server: Server
             let confirmed: Set<String>
             let stateIfConfirmed: State
-            let stateOtherwise: State
+            let stateIfUnconfirmed: State
         }
 
         fileprivate let entries: [Entry]
@@ -72,7 +72,7 @@ struct ErasureHolders {
             view.servers = listsServers ? [] : nil
             for entry in entries {
                 let state =
-                    entry.confirmed.contains(id) ? entry.stateIfConfirmed : entry.stateOtherwise
+                    entry.confirmed.contains(id) ? entry.stateIfConfirmed : entry.stateIfUnconfirmed
                 view.servers?.append(entry.server.view(in: state))
                 guard entry.server.isMember else { continue }
                 view.holders += 1
@@ -127,7 +127,7 @@ struct ErasureHolders {
         let fleet: FleetState = store.fleet.state
         let all: [Server] = servers.filter { server in
             if server.certificate.allows(.read, scope) { return true }
-            guard scope.isOfGroup, let history = histories[server.certificate.node] else {
+            guard scope.hasGroupAudience, let history = histories[server.certificate.node] else {
                 return false
             }
             return fleet.hasLost(scope, history: Certificate.newestFirst(history))
@@ -165,7 +165,7 @@ struct ErasureHolders {
                 hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(
                 server: server, confirmed: confirmed[receipt] ?? [],
-                stateIfConfirmed: outcome, stateOtherwise: waiting)
+                stateIfConfirmed: outcome, stateIfUnconfirmed: waiting)
         }
         let targets: [ErasureSinks.Holder] = try sites(of: holders, holding: scope).flatMap {
             try sinks.holders(of: scope, erasures: set, at: $0.key, isServed: $0.value)

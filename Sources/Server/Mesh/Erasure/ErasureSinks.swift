@@ -13,13 +13,13 @@ final class ErasureSinks {
         let name: String
         fileprivate var confirmed: Set<String> = []
         fileprivate var refused: Set<String> = []
-        fileprivate var stateOtherwise: ErasureHolders.State
+        fileprivate var stateIfUnconfirmed: ErasureHolders.State
 
-        var isCurrent: Bool { stateOtherwise != .former }
+        var isCurrent: Bool { stateIfUnconfirmed != .former }
 
         func state(of erasure: String) -> ErasureHolders.State {
             if refused.contains(erasure) { return isCurrent ? .refused : .former }
-            return confirmed.contains(erasure) ? .done : stateOtherwise
+            return confirmed.contains(erasure) ? .done : stateIfUnconfirmed
         }
     }
 
@@ -43,7 +43,7 @@ final class ErasureSinks {
                 }
                 var holder = Holder(
                     name: "\(site)/\(sink.bridge)/\(sink.connector)",
-                    stateOtherwise: isServed ? waiting : .former)
+                    stateIfUnconfirmed: isServed ? waiting : .former)
                 if var receipt = try receipt(of: sink, for: scope, in: home) {
                     let unsent: Int = receipt.compare(with: erasures).count
                     holder.confirmed = Set(erasures.ids.dropFirst(unsent))

@@ -94,9 +94,9 @@ package final class ClientMonitor: Sendable {
         while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
             let ended: RequestTally = tally.withLock { exchange(&$0, with: RequestTally()) }
             tallies.wrappingAdd(1, ordering: .relaxed)
-            let isExplained: Bool = isHostFailing
-            state.withLock { $0.requests.add(isExplained ? RequestTally() : ended, at: clock.now) }
-            if !isExplained { store.attempt("read the expiry of tokens") { try readTokens() } }
+            let hasHostFault: Bool = isHostFailing
+            state.withLock { $0.requests.add(hasHostFault ? RequestTally() : ended, at: clock.now) }
+            if !hasHostFault { store.attempt("read the expiry of tokens") { try readTokens() } }
         }
     }
 

@@ -68,7 +68,8 @@ struct DiagnosisService {
     private func why(_ server: FleetSurvey.Server) throws -> WhyView {
         var facts = server.facts
         facts.revocationReason = survey.stored.revocationReason(of: server.certificate)
-        var cause = try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: shares(server))
+        var cause =
+            try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: sharesRecords(server))
         if cause.code == .behind, cause.subject == facts.name, let link = server.link {
             let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.snapshot.at)
             cause.parameters[.rate] = .count(rate ?? 0)
@@ -79,7 +80,7 @@ struct DiagnosisService {
     }
 
     /// Whether the server may read any scope stored here. Call it only if the disk works.
-    private func shares(_ server: FleetSurvey.Server) throws -> Bool {
+    private func sharesRecords(_ server: FleetSurvey.Server) throws -> Bool {
         let scopes = try store.scopes().filter { $0 != NamespacePolicy.scope }
         return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
     }

@@ -168,7 +168,7 @@ package struct HealthMonitor: Sendable {
 extension ContentWatch.Channel {
     fileprivate init(_ report: ChannelReport, own: NodeID) {
         var statuses = [own: report.own]
-        for other in report.others { statuses[other.node] = other.line }
+        for other in report.others { statuses[other.node] = other.status }
         let releases = report.releases.map { entry -> (release: Release, openStages: Set<Int>) in
             let opened = entry.openedStages.indices.filter { entry.openedStages[$0] }
             return (entry.release, Set(entry.isHalted ? [] : opened).union([0]))

@@ -43,7 +43,7 @@ struct Inquiries {
     }
 
     /// The authorised requests to this server that have no response yet.
-    func pending() throws -> [(asker: NodeID, inquiry: Inquiry)] {
+    func pending() throws -> [(requester: NodeID, inquiry: Inquiry)] {
         let (own, scope) = (store.identity.certificate.node, Self.scope(of: store.site))
         let states = try store.list(
             scope, prefix: Inquiry.prefix(to: own), after: nil, limit: Self.readMax)

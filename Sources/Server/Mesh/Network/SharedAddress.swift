@@ -36,7 +36,7 @@ struct SharedAddress {
     private let address: IPAddress
     private let text: String
     private var election: SharedAddressElection
-    private var held: InterfaceAddress?
+    private var assigned: InterfaceAddress?
     private var polls = 0
     private var barredUntil = ContinuousClock.now + settlingTime
     /// When each server that is alive was first seen without a link to this one.
@@ -117,18 +117,18 @@ struct SharedAddress {
 
     /// - Returns: whether the host has the address.
     private mutating func hold() -> Bool {
-        let interface = held ?? InterfaceAddress(address)
+        let interface = assigned ?? InterfaceAddress(address)
         guard let interface else {
             return cannotHold("no interface of this host is in that network")
         }
-        if held == nil || polls.isMultiple(of: Self.pollsPerRenewal) {
+        if assigned == nil || polls.isMultiple(of: Self.pollsPerRenewal) {
             do throws(InterfaceAddress.Refused) { try interface.renew() } catch {
                 let reason = String(cString: strerror(error.code))
                 return cannotHold("\(reason) (CAP_NET_ADMIN and CAP_NET_RAW are required)")
             }
         }
-        if held == nil {
-            (held, polls, lastFailure) = (interface, 0, nil)
+        if assigned == nil {
+            (assigned, polls, lastFailure) = (interface, 0, nil)
             logger.log(
                 .addressTaken, "Acquired the site's shared address",
                 metadata: ["address": "\(text)"])
@@ -141,14 +141,14 @@ struct SharedAddress {
     }
 
     private mutating func cannotHold(_ reason: String) -> Bool {
-        (held, barredUntil) = (nil, .now + Self.failureBackoff)
+        (assigned, barredUntil) = (nil, .now + Self.failureBackoff)
         logFailure(reason)
         return false
     }
 
     private mutating func release() {
-        guard let interface = held else { return }
-        held = nil
+        guard let interface = assigned else { return }
+        assigned = nil
         logger.log(
             .addressGiven, "Released the site's shared address",
             metadata: ["address": "\(text)"])

@@ -67,7 +67,7 @@ struct NodeRunner: Sendable {
                 disk: parts.disk, content: parts.content, changes: parts.changeHub,
                 clock: parts.clock
             ).run(on: loop)
-            if Task.isCancelled { await handOverRights(on: loop) }
+            if Task.isCancelled { await handOverCounterRights(on: loop) }
             tasks.cancelAll()
             parts.engine.close()
         }
@@ -83,7 +83,7 @@ struct NodeRunner: Sendable {
         }
     }
 
-    private func handOverRights(on loop: any EventLoop) async {
+    private func handOverCounterRights(on loop: any EventLoop) async {
         if parts.lifecycle.shouldStop { return }
         let (ended, end) = AsyncStream.makeStream(of: Void.self)
         let timer = loop.scheduleTask(in: TimeAmount(RightsHandover.timeout)) { end.finish() }

@@ -56,7 +56,7 @@ struct HandOverReceiver: Sendable {
     let departure: DepartureState
 
     /// The scopes of which this server holds at least as much, with no corrupt record.
-    func held(of wanted: [ScopeFrontiers]) throws -> [String] {
+    func replicatedScopes(of wanted: [ScopeFrontiers]) throws -> [String] {
         try requireStaying()
         let scopes = Set(wanted.compactMap { Scope($0.scope) })
         let own = Dictionary(

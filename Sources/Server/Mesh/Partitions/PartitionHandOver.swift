@@ -69,9 +69,9 @@ struct PartitionHandOver {
             let results = await service.each(of: Set(candidates.map(\.site))) { [pending] site in
                 try await query(site, about: pending)
             }
-            let held = Set(results.values.flatMap { (try? $0.get()) ?? [] })
+            let replicated = Set(results.values.flatMap { (try? $0.get()) ?? [] })
             let reached = candidates.filter { (try? results[$0.site]?.get()) != nil }
-            pending.removeAll { held.contains($0.scope) }
+            pending.removeAll { replicated.contains($0.scope) }
             if pending.isEmpty, covers(reached) {
                 return reached.filter { $0.range.slots.overlaps(range.slots) }
             }
@@ -87,13 +87,13 @@ struct PartitionHandOver {
     }
 
     private func query(_ site: String, about scopes: [ScopeFrontiers]) async throws -> [String] {
-        var (held, rest) = ([String](), scopes[...])
+        var (replicated, rest) = ([String](), scopes[...])
         repeat {
             let part = Array(rest.prefix(Self.itemsPerRequest))
-            held += try await service.request(.holdings, part, at: site) as [String]
+            replicated += try await service.request(.holdings, part, at: site) as [String]
             rest = rest.dropFirst(part.count)
         } while !rest.isEmpty
-        return held
+        return replicated
     }
 
     private static func failure(

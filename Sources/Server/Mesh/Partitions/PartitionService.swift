@@ -63,7 +63,8 @@ package struct PartitionService: Sendable {
     ///
     /// - Returns: the ranges that this partition owns; nil if this server needs no other.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
-        let isSharded: Bool = store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
+        let isSharded: Bool =
+            store.fleet.certificate.ticket.isCentral && map.needsOtherPartitions(from: home)
         state.view.withLock { view in
             view = (map, gateway)
             state.isSharded.store(isSharded, ordering: .releasing)
@@ -181,7 +182,7 @@ package struct PartitionService: Sendable {
         switch Topic(rawValue: topic) {
         case .load: try await reply { (_: [String]) in try await directory.load() }
         case .locate: try await reply(directory.servers(named:))
-        case .holdings: try await reply(handOver.held(of:))
+        case .holdings: try await reply(handOver.replicatedScopes(of:))
         case .members: try await reply(handOver.adopt)
         case .policy: try await reply(PolicyReview(partitions: self).objections(to:))
         case nil:

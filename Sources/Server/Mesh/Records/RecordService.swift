@@ -37,7 +37,7 @@ public struct RecordService: Sendable {
     public func write(
         _ write: MeshWrite, options: MeshWriteOptions = MeshWriteOptions()
     ) async throws(MeshError) -> MeshWriteResult {
-        let options = Self.identify([write], options)
+        let options = Self.addingIdempotencyKey([write], options)
         return try await submit { try writer.prepare(write, options, as: .local) }
     }
 
@@ -46,7 +46,7 @@ public struct RecordService: Sendable {
     public func batch(
         _ writes: [MeshWrite], options: MeshWriteOptions = MeshWriteOptions()
     ) async throws(MeshError) -> MeshWriteResult {
-        let options = Self.identify(writes, options)
+        let options = Self.addingIdempotencyKey(writes, options)
         return try await submit {
             let content = options.idempotencyKey == nil ? [] : Self.encode(writes)
             return try writer.prepare(batch: writes, content: content, options, as: .local)
@@ -83,7 +83,7 @@ public struct RecordService: Sendable {
     }
 
     /// Generates the idempotency key that an increment needs. A retry must supply its original key.
-    private static func identify(
+    private static func addingIdempotencyKey(
         _ writes: [MeshWrite], _ options: MeshWriteOptions
     ) -> MeshWriteOptions {
         var options = options

@@ -25,7 +25,7 @@ package final class PreparedWrite: Sendable {
     /// Returns a write that fails if the server has since begun another writer generation.
     func pinned(to author: Author) -> PreparedWrite {
         var request: WriteRequest = request
-        request.author = author
+        request.requiredAuthor = author
         return PreparedWrite(request: request, requirement: requirement, order: order)
     }
 }

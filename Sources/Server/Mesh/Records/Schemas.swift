@@ -60,12 +60,12 @@ package struct Schemas: Sendable {
             guard ValueSchema.isJSON(type) else {
                 let reason =
                     "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(type)'"
-                part.objection = part.positions.attribute(.objection(reason), toWrite: index)
+                part.validationError = part.positions.attribute(.objection(reason), toWrite: index)
                 return
             }
             do { try schema.check(body, budget: &budget) } catch {
                 let reason = "'\(write.key)': \(error)"
-                part.objection = part.positions.attribute(
+                part.validationError = part.positions.attribute(
                     error.isLimit ? .limit(reason) : .objection(reason), toWrite: index)
                 return
             }

@@ -16,7 +16,7 @@ package final class DiskWaiters: Sendable {
         fileprivate var timeout: Duration { self == .data ? .seconds(2) : .seconds(4) }
     }
 
-    package struct Ticket: Hashable, Sendable {
+    package struct RequestHandle: Hashable, Sendable {
         fileprivate let number: UInt64
         /// The kind whose `attemptLimit` the request uses; nil unless it began during a stall.
         fileprivate let attempt: Kind?
@@ -32,7 +32,7 @@ package final class DiskWaiters: Sendable {
         var stall: MeshError?
         var lastNumber: UInt64 = 0
         /// Bounded by the connections, which have one request each.
-        var waiters: [Ticket: Waiter] = [:]
+        var waiters: [RequestHandle: Waiter] = [:]
         var attempts: [Kind: Int] = [:]
     }
 
@@ -42,8 +42,10 @@ package final class DiskWaiters: Sendable {
     ///
     /// - Parameter cancel: answers the request with an error. It is called at most once.
     /// - Returns: nil if the request was cancelled at once.
-    package func enter(_ kind: Kind, cancel: @escaping @Sendable (MeshError) -> Void) -> Ticket? {
-        let entry: Result<Ticket, MeshError> = state.withLock { state in
+    package func enter(_ kind: Kind, cancel: @escaping @Sendable (MeshError) -> Void)
+        -> RequestHandle?
+    {
+        let entry: Result<RequestHandle, MeshError> = state.withLock { state in
             var waiter = Waiter(kind: kind, deadline: nil, cancel: cancel)
             if let stall = state.stall {
                 guard state.attempts[kind, default: 0] < kind.attemptLimit else {
@@ -53,28 +55,29 @@ package final class DiskWaiters: Sendable {
                 waiter.deadline = .now + kind.timeout
             }
             state.lastNumber += 1
-            let ticket = Ticket(number: state.lastNumber, attempt: state.stall == nil ? nil : kind)
-            state.waiters[ticket] = waiter
-            return .success(ticket)
+            let handle = RequestHandle(
+                number: state.lastNumber, attempt: state.stall == nil ? nil : kind)
+            state.waiters[handle] = waiter
+            return .success(handle)
         }
         switch entry {
-        case .success(let ticket): return ticket
+        case .success(let handle): return handle
         case .failure(let error):
             cancel(error)
             return nil
         }
     }
 
-    package func isWaiting(_ ticket: Ticket) -> Bool {
-        state.withLock { $0.waiters[ticket] != nil }
+    package func isWaiting(_ handle: RequestHandle) -> Bool {
+        state.withLock { $0.waiters[handle] != nil }
     }
 
     /// - Returns: whether the caller must answer the request, because it was not cancelled.
     @discardableResult
-    package func leave(_ ticket: Ticket) -> Bool {
+    package func leave(_ handle: RequestHandle) -> Bool {
         state.withLock { state in
-            if let kind = ticket.attempt { state.attempts[kind, default: 0] -= 1 }
-            return state.waiters.removeValue(forKey: ticket) != nil
+            if let kind = handle.attempt { state.attempts[kind, default: 0] -= 1 }
+            return state.waiters.removeValue(forKey: handle) != nil
         }
     }
 
@@ -86,11 +89,11 @@ package final class DiskWaiters: Sendable {
             state.stall = stall
             guard stall != nil else { return [] }
             let now: ContinuousClock.Instant = .now
-            return Array(state.waiters).compactMap { ticket, waiter in
+            return Array(state.waiters).compactMap { handle, waiter in
                 let deadline: ContinuousClock.Instant =
                     waiter.deadline ?? (waiter.kind == .data ? now : now + waiter.kind.timeout)
-                state.waiters[ticket]?.deadline = deadline
-                return deadline <= now ? state.waiters.removeValue(forKey: ticket) : nil
+                state.waiters[handle]?.deadline = deadline
+                return deadline <= now ? state.waiters.removeValue(forKey: handle) : nil
             }
         }
         if let stall { for waiter in overdue { waiter.cancel(stall) } }

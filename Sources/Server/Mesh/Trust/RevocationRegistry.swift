@@ -70,7 +70,7 @@ package struct RevocationRegistry: Sendable {
 
     /// The scopes that a server may write and this node does not hold.
     private func unreadableGrants(of server: Certificate) -> [String] {
-        let held = store.fleet.certificate.ticket.grants.filter { $0.verb == .read }
+        let readGrants = store.fleet.certificate.ticket.grants.filter { $0.verb == .read }
         let added = store.fleet.state.cumulative(server).groups.filter {
             !server.ticket.groups.contains($0)
         }
@@ -81,7 +81,7 @@ package struct RevocationRegistry: Sendable {
             {
                 return !isMember
             }
-            return !held.contains { $0.includesScopes(of: grant) }
+            return !readGrants.contains { $0.includesScopes(of: grant) }
         }.map { grant in
             let audience = grant.audience?.description ?? grant.range.map { "@range/\($0)" }
             return "\(grant.namespace ?? "*")\(audience ?? "@*")"

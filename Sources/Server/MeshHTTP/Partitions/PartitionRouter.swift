@@ -57,14 +57,15 @@ struct PartitionRouter: Sendable {
         switch route.placement {
         case .site: return site == "*" ? .later { try await partial(call, route) } : nil
         case .partial: return .later { try await partial(call, route) }
-        case .checkedByHandler: return .later { try await forwarder.local(omitting(call)) }
+        case .checkedByHandler:
+            return .later { try await forwarder.local(omittingOtherShards(call)) }
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
         case .inquiryOrNeighbour:
             // The handler reports a malformed name.
             guard (try? Call.subject(call.last))?.contains("/") == true else { return nil }
-            return .later { try await toServer(call, .inquiry) }
+            return .later { try await routeByServer(call, .inquiry) }
         case .server, .inquiry, .diagnosis:
-            return .later { try await toServer(call, route.placement) }
+            return .later { try await routeByServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }
         case .erasure:
             return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
@@ -130,7 +131,7 @@ struct PartitionRouter: Sendable {
         }
     }
 
-    private func toServer(_ call: Call, _ placement: Placement) async throws -> Response {
+    private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
         let isInquiry: Bool = if case .inquiry = placement { true } else { false }
         let subject = try Call.subject(call.last)
@@ -178,7 +179,7 @@ struct PartitionRouter: Sendable {
         return try await forwarder.local(call)
     }
 
-    private func omitting(_ call: Call) -> Call {
+    private func omittingOtherShards(_ call: Call) -> Call {
         var call: Call = call
         call.omission = Omission(othersThan: partitions)
         return call
@@ -199,7 +200,7 @@ struct PartitionRouter: Sendable {
         let namespaces: [String] = try self.namespaces(of: call, route)
         let isPartial: Bool =
             try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
-        let own: Call = isPartial ? omitting(call) : call
+        let own: Call = isPartial ? omittingOtherShards(call) : call
         var response: Response
         do { response = try await forwarder.local(own) } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue

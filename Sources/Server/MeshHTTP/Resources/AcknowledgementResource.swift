@@ -46,13 +46,13 @@ struct AcknowledgementResource: Sendable {
         let items = acknowledgement.pending.prefix(positionsMax).map { position in
             let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
             return (
-                scope: scope, place: "\(position.dot.author.generation)-\(position.dot.sequence)"
+                scope: scope, position: "\(position.dot.author.generation)-\(position.dot.sequence)"
             )
         }
         guard let first = items.first else { return nil }
-        let also = items.dropFirst().map { "\($0.scope):\($0.place)" }.joined(separator: ",")
+        let also = items.dropFirst().map { "\($0.scope):\($0.position)" }.joined(separator: ",")
         return
-            "/v1/acknowledgements/\(first.scope)/\(first.place)?ack=\(acknowledgement.level.wire.name)"
+            "/v1/acknowledgements/\(first.scope)/\(first.position)?ack=\(acknowledgement.level.wire.name)"
             + (also.isEmpty ? "" : "&also=\(also)")
     }
 
@@ -61,13 +61,13 @@ struct AcknowledgementResource: Sendable {
             throw Problem(.badScope, "'\(scope)' is not a scope such as orders@site/s12")
         }
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 2, let life = UInt64(parts[0], radix: 16),
+        guard parts.count == 2, let generation = UInt64(parts[0], radix: 16),
             let sequence = UInt64(parts[1]), (1...Dot.sequenceMax).contains(sequence)
         else {
             throw Problem(
                 .badPlace, "'\(text)' is not a log position; use the URL that the write returned")
         }
-        let author = Author(node: node, generation: WriterGeneration(life))
+        let author = Author(node: node, generation: WriterGeneration(generation))
         return LogPosition(scope: scope, dot: Dot(author: author, sequence: sequence))
     }
 }

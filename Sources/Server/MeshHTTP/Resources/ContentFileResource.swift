@@ -121,7 +121,7 @@ struct ContentFileResource {
             release.file(file.path + suffix).map { (coding, $0) }
         }
         let field = request.headers[.acceptEncoding]
-        let accepted = variants.first { !$1.isDamaged && Accept.lists($0, in: field) }
+        let accepted = variants.first { !$1.isDamaged && Accept.includes($0, in: field) }
         return (accepted?.1 ?? file, accepted?.0, !variants.isEmpty)
     }
 }

@@ -55,11 +55,11 @@ struct FleetResource: Sendable {
     /// Removes this server from the mesh; the process then exits by itself.
     func leave(_ call: Call) async throws -> Response {
         let isForced = call.request.parameter("force") == "true"
-        let heir: String?
-        do { heir = try await control.leave(isForced: isForced) } catch {
+        let successor: String?
+        do { successor = try await control.leave(isForced: isForced) } catch {
             throw Problem(.notHandedOver, "\(error)")
         }
-        return try .json(LeaveView(heir: heir))
+        return try .json(LeaveView(heir: successor))
     }
 }
 

@@ -29,9 +29,9 @@ enum RouteTable {
         let candidates: [Route] = byPrefix[prefix(of: path)] ?? []
         let method: HTTPMethod = request.method == .HEAD ? .GET : request.method
         for route in candidates where route.method == method {
-            guard let names = try route.path.values(in: path) else { continue }
+            guard let values = try route.path.values(in: path) else { continue }
             try route.check(request)
-            return Match(route: route, pathValues: names)
+            return Match(route: route, pathValues: values)
         }
         var allowed: [HTTPMethod] = []
         for route in candidates where try route.path.values(in: path) != nil {

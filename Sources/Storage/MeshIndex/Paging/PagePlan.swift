@@ -88,7 +88,7 @@ struct PagePlan {
     private func baseScan(after prefix: [String]) -> Scan? {
         let wanted: [SortOrder.Term] = terms(after: prefix)
         let first = SortOrder.Term(column: wanted[0].column)
-        guard prefix.count <= 1, wanted == ([first] + SortOrder.identity).withoutRepeats else {
+        guard prefix.count <= 1, wanted == ([first] + SortOrder.tieBreakers).withoutRepeats else {
             return nil
         }
         return sql.tables.baseIndex(on: first.column).map { Scan(index: $0, prefix: prefix) }

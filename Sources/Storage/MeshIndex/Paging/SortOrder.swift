@@ -22,7 +22,7 @@ struct SortOrder {
         var isNull = false
     }
 
-    static let identity: [Term] = ["key", "site", "entry"].map { Term(column: $0) }
+    static let tieBreakers: [Term] = ["key", "site", "entry"].map { Term(column: $0) }
 
     private let fields: [Term]
 
@@ -37,7 +37,7 @@ struct SortOrder {
     }
 
     /// The columns whose values make a cursor. A column may occur twice.
-    var terms: [Term] { fields + Self.identity }
+    var terms: [Term] { fields + Self.tieBreakers }
 
     /// Splits the rows after a page's cursor into segments that each take a single index seek.
     ///

@@ -200,7 +200,8 @@ final class Lease: Sendable {
         _ current: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
     ) -> Transaction.Guard {
         Transaction.Guard(statements: [
-            current.row.holds(isLocking: isLocking), CommitCounter.query(store: settings.store),
+            current.row.ownershipQuery(isLocking: isLocking),
+            CommitCounter.query(store: settings.store),
         ]) { results in
             guard let held: Row = results[0].first, !held.isNull(0) else {
                 throw PostgresFailure.missing("the database has no store \(current.row.store)")

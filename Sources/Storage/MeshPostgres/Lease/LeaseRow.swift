@@ -18,7 +18,7 @@ struct LeaseRow: Sendable {
     var feedLimit: UInt64
 
     /// Selects true if this process holds the lease, false if not, and NULL without a row.
-    func holds(isLocking: Bool) -> SQL {
+    func ownershipQuery(isLocking: Bool) -> SQL {
         """
         SELECT CASE WHEN \(located(isLocking: isLocking)) IS NOT NULL THEN true
         WHEN EXISTS (SELECT FROM holdfast.store WHERE store = \(store)) THEN false END
@@ -43,10 +43,10 @@ struct LeaseRow: Sendable {
 
     private func located(isLocking: Bool) -> SQL {
         let lock: SQL = isLocking ? "FOR NO KEY UPDATE" : ""
-        let held: SQL = "SELECT ctid FROM holdfast.store WHERE holder = \(token)"
+        let ownRow: SQL = "SELECT ctid FROM holdfast.store WHERE holder = \(token)"
         return """
-            coalesce((\(held) AND ctid = \(address)::tid \(lock)),
-                (\(held) AND store = \(store) \(lock)))
+            coalesce((\(ownRow) AND ctid = \(address)::tid \(lock)),
+                (\(ownRow) AND store = \(store) \(lock)))
             """
     }
 }

@@ -17,7 +17,7 @@ struct LiveRecordCache: Sendable {
 
     private var slots: [Key: Set<LogSlot>] = [:]
     /// The total number of cached slots.
-    private var weight: Int = 0
+    private var slotCount: Int = 0
 
     subscript(name: KeyName) -> Set<LogSlot>? {
         slots[Key(scope: name.scope, bytes: name.key.utf8)]
@@ -25,9 +25,9 @@ struct LiveRecordCache: Sendable {
 
     /// - Parameter versions: All live versions of each key, as just read.
     mutating func remember(_ versions: [KeyName: [HeldVersion]]) {
-        if max(weight, slots.count) > StoreLimits.cacheEntries { self = LiveRecordCache() }
+        if max(slotCount, slots.count) > StoreLimits.cacheEntries { self = LiveRecordCache() }
         for (name, live) in versions where !live.isEmpty && self[name] == nil {
-            weight += live.count
+            slotCount += live.count
             slots[Key(scope: name.scope, bytes: name.key.utf8)] = Set(
                 live.map {
                     LogSlot(LogName(scope: name.scope, author: $0.dot.author), $0.dot.sequence)
@@ -38,9 +38,9 @@ struct LiveRecordCache: Sendable {
     mutating func note(_ slot: LogSlot, of key: [UInt8], isLive: Bool) {
         let key = Key(scope: slot.log.scope, bytes: key)
         guard var live: Set<LogSlot> = slots.removeValue(forKey: key) else { return }
-        weight -= live.count
+        slotCount -= live.count
         if isLive { live.insert(slot) } else { live.remove(slot) }
-        weight += live.count
+        slotCount += live.count
         slots[key] = live
     }
 }

@@ -35,8 +35,8 @@ struct OverlayPolicy {
 
     /// Returns true to begin or restart the overlay, false to end it, and nil to change nothing.
     mutating func check(horizon: Int?) -> Bool? {
-        let isHeld: Bool = horizon != nil && horizon == lastHorizon
+        let isHorizonStuck: Bool = horizon != nil && horizon == lastHorizon
         (lastHorizon, commits) = (horizon, 0)
-        return isHeld != isActive || logs.count > Self.logsMax ? isHeld : nil
+        return isHorizonStuck != isActive || logs.count > Self.logsMax ? isHorizonStuck : nil
     }
 }

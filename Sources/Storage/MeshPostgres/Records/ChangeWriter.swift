@@ -19,20 +19,20 @@ final class ChangeWriter {
     private(set) var losersDropped = 0
 
     private let session: Session
-    private let wall: UInt64
+    private let wallMs: UInt64
     private let expectsLeftovers: Bool
     private var records: RecordBuffer
     private var buffer = WriteBuffer()
 
     /// - Parameter expectsLeftovers: Whether to look for a corrupt row at the primary key of each
     ///   new record. That costs a round trip, so it is done only when a transaction is retried.
-    init(_ session: Session, state: consuming WriterState, wall: UInt64, expectsLeftovers: Bool) {
+    init(_ session: Session, state: consuming WriterState, wallMs: UInt64, expectsLeftovers: Bool) {
         self.session = session
         session.overlay = state.overlayPrefix.map {
             Overlay(transaction: session.transaction, prefix: $0)
         }
         self.state = state
-        self.wall = wall
+        self.wallMs = wallMs
         self.expectsLeftovers = expectsLeftovers
         records = RecordBuffer(session)
     }
@@ -144,7 +144,7 @@ final class ChangeWriter {
     // MARK: Records
 
     private func nextPosition() -> FeedPosition {
-        state.position = state.position.next(at: wall)
+        state.position = state.position.next(at: wallMs)
         return state.position
     }
 

@@ -144,7 +144,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                     let session = session(transaction)
                     let changes = ChangeWriter(
                         session, state: try state.take() ?? WriterState(loading: session),
-                        wall: rules.input.wall, expectsLeftovers: attempts > 1)
+                        wallMs: rules.input.wall, expectsLeftovers: attempts > 1)
                     return try run(rules, changes, in: session)
                 }
                 writer.state = outcome.state

@@ -218,7 +218,7 @@ final class PostgresSnapshot: RecordSnapshot {
         try CommitQueries(session: session).page(of: log, after: sequence, limit: limit)
     }
 
-    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
         let span = Span(log: log, range: sequence...sequence)
         return try CommitQueries(session: session).overlapping([span]).get().first
     }

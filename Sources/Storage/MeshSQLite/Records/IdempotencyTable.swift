@@ -36,8 +36,8 @@ final class IdempotencyTable {
     }
 
     /// Returns nil also if the entry cannot be decoded.
-    func entry(named name: String, _ db: Database) throws -> IdempotencyEntry? {
-        try find(name, db)?.entry
+    func entry(forKey key: String, _ db: Database) throws -> IdempotencyEntry? {
+        try find(key, db)?.entry
     }
 
     /// The oldest of this server's entries; nil until one has been evicted.
@@ -50,17 +50,17 @@ final class IdempotencyTable {
     }
 
     /// Stores an entry as the newest of its kind, replacing any with the same key.
-    func store(_ entry: IdempotencyEntry, named name: String, _ db: Database) throws {
-        let old: Int64? = try find(name, db)?.number
+    func store(_ entry: IdempotencyEntry, forKey key: String, _ db: Database) throws {
+        let old: Int64? = try find(key, db)?.number
         if let old { try db.run("DELETE FROM idempotency WHERE number = ?", .int(old)) }
-        let isOwn: Bool = !name.utf8.starts(with: IdempotencyEntry.neighbourPrefix.utf8)
+        let isOwn: Bool = !key.utf8.starts(with: IdempotencyEntry.neighbourPrefix.utf8)
         if isOwn { last.own &+= 1 } else { last.neighbours &-= 1 }
         let number: Int64 = isOwn ? last.own : last.neighbours
         try db.run(
-            "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(name),
+            "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(key),
             .fixed(entry.request),
             .bytes(StoredReceipts.encode(entry.receipts, trace: entry.trace)))
-        pending[name, default: (number, old)].number = number
+        pending[key, default: (number, old)].number = number
     }
 
     /// Deletes the entries beyond the limit. Call this before the transaction commits.
@@ -77,8 +77,8 @@ final class IdempotencyTable {
     func didCommit() {
         if pending.isEmpty { return }
         let dropped: (Int64, Int64) = (last.neighbours &+ Self.limit, last.own &- Self.limit)
-        for (name, row) in pending {
-            index?.insert(row.number, for: RowNumberIndex.hash(name), replacing: row.replaced) {
+        for (key, row) in pending {
+            index?.insert(row.number, for: RowNumberIndex.hash(key), replacing: row.replaced) {
                 $0 < 0 ? $0 < dropped.0 : $0 > dropped.1
             }
         }
@@ -88,18 +88,18 @@ final class IdempotencyTable {
 
     func didRollBack() { (last, pending) = (committed, [:]) }
 
-    private func find(_ name: String, _ db: Database) throws
+    private func find(_ key: String, _ db: Database) throws
         -> (number: Int64, entry: IdempotencyEntry?)?
     {
         try load(db)
-        var numbers: [Int64] = index?.candidates(for: RowNumberIndex.hash(name)) ?? []
-        if let row = pending[name] { numbers = [row.number] }
+        var numbers: [Int64] = index?.candidates(for: RowNumberIndex.hash(key)) ?? []
+        if let row = pending[key] { numbers = [row.number] }
         // A rebuild can salvage a row beside the newer one that replaced it.
         if numbers.count > 1 { numbers.sort { $0.magnitude > $1.magnitude } }
         for number in numbers {
             let found: IdempotencyEntry?? = try db.first(
                 "SELECT request, receipt FROM idempotency WHERE number = ? AND name = ?",
-                .int(number), .text(name)
+                .int(number), .text(key)
             ) { row -> IdempotencyEntry? in Self.entry(in: row) }
             if let found { return (number, found) }
         }

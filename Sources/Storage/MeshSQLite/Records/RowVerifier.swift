@@ -148,7 +148,7 @@ final class RowVerifier {
             return SystemNamespaces.policy(of: scope.namespace)?.merge
         }
         let log = LogName(scope: scope, author: author)
-        let policyID = try commit(of: log, holding: metadata.sequence)?.header.policy
+        let policyID = try commit(of: log, containing: metadata.sequence)?.header.policy
         guard let policies = try caches.scopeID(db, name.scope) else { return stored }
         // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
         let documents = try records(
@@ -185,7 +185,7 @@ final class RowVerifier {
             header: decoded, signature: signature, proof: proof, parity: parity, rows: [:])
     }
 
-    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
         guard let key = try caches.key(db, log) else { return nil }
         return try commits(of: log, key, overlapping: sequence...sequence).first
     }

@@ -156,7 +156,7 @@ final class SQLiteChanges {
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
                 .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
             trust.add(revocation)
-        case .idempotencyEntry(let name, let entry): try responses.store(entry, named: name, db)
+        case .idempotencyEntry(let name, let entry): try responses.store(entry, forKey: name, db)
         case .generation(let generation):
             var writer = WireWriter()
             writer.u64(generation.value)

@@ -48,7 +48,9 @@ struct SQLiteLoader {
         }
         if reads.unproven > 0 { loaded.unproven = try unproven(reads.unproven) }
         for name in reads.idempotency {
-            if let entry = try responses.entry(named: name, db) { loaded.idempotency[name] = entry }
+            if let entry = try responses.entry(forKey: name, db) {
+                loaded.idempotency[name] = entry
+            }
         }
         for name in reads.metadata { loaded.metadata[name] = try snapshot.metadata(name) }
         if reads.oldestOwnEntry { loaded.oldestOwnEntry = try responses.oldestOwnEntry(db) }

@@ -60,8 +60,8 @@ final class SQLiteSnapshot: RecordSnapshot {
 
     // MARK: Commits
 
-    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit? {
-        try verifier.commit(of: log, holding: sequence)
+    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
+        try verifier.commit(of: log, containing: sequence)
     }
 
     func commits(
@@ -105,10 +105,10 @@ final class SQLiteSnapshot: RecordSnapshot {
             isFull = walked.count == limit
             guard let scope = try caches.scope(db, key.scope),
                 let author = try caches.author(db, key.author),
-                let held = verifier.commit(row, of: LogName(scope: scope, author: author), key)
+                let verified = verifier.commit(row, of: LogName(scope: scope, author: author), key)
             else { return true }
-            commits.append(held)
-            records += held.header.count
+            commits.append(verified)
+            records += verified.header.count
             isFull = isFull || records >= StoreLimits.recordsPerScrub
             return !isFull
         }

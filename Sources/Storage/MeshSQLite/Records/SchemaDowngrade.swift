@@ -10,8 +10,8 @@ extension DataDirectory {
         guard files.disk.exists(database) else {
             throw StoreError.unusable("\(path) has no SQLite database")
         }
-        let held: Lock = try lock()
-        defer { withExtendedLifetime(held) {} }
+        let directoryLock: Lock = try lock()
+        defer { withExtendedLifetime(directoryLock) {} }
         try SchemaProbe.check(database)
         // SQLite would silently discard the corrupt part of a write-ahead log.
         if let cause = try files.requestedRebuild?.cause ?? DatabaseImage(files).findCorruption() {

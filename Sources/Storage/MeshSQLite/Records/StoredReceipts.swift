@@ -56,7 +56,7 @@ enum StoredReceipts {
             writer.u64(trace.fingerprint.bits)
             writer.u64(trace.origin.value)
             writer.count(trace.anchors.count)
-            for mark in trace.anchors { write(mark, to: &writer) }
+            for anchor in trace.anchors { write(anchor, to: &writer) }
         }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
@@ -127,11 +127,11 @@ enum StoredReceipts {
         _ = try reader.u8()
         let fingerprint = RequestFingerprint(bits: try reader.u64())
         let origin = HybridTime(try reader.u64())
-        var marks: [Dot] = []
+        var anchors: [Dot] = []
         for _ in 0..<(try reader.count("marks", limit: RequestTrace.anchorsMax)) {
-            marks.append(try dot(&reader))
+            anchors.append(try dot(&reader))
         }
-        return RequestTrace(fingerprint: fingerprint, origin: origin, anchors: marks)
+        return RequestTrace(fingerprint: fingerprint, origin: origin, anchors: anchors)
     }
 
     private static func write(_ dot: Dot, to writer: inout WireWriter) {

@@ -92,13 +92,13 @@ struct SalvagedTables {
                 // Bounded: sequence numbers start at 1.
                 try markUnproven(through: commit.header.first - 1)
                 covered = commit.header.last
-                let held = Set(try sequences(of: key, in: commit.header.range))
+                let stored = Set(try sequences(of: key, in: commit.header.range))
                 let proven = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
-                for sequence in proven.subtracting(held).sorted() {
+                for sequence in proven.subtracting(stored).sorted() {
                     try changes.apply([.hole(log, sequence)], db)
                     corruptItems.append(.record(log, sequence))
                 }
-                for sequence in held.subtracting(proven) {
+                for sequence in stored.subtracting(proven) {
                     try SQLiteRepair.markUnproven(key, sequence...sequence, db: db)
                 }
                 return true

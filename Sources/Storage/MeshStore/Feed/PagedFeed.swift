@@ -406,7 +406,7 @@ extension FeedEntry {
 }
 
 extension RecordSnapshot {
-    func commitID(of log: LogName, holding sequence: UInt64) throws -> Digest? {
-        try commit(of: log, holding: sequence)?.header.id(in: mesh)
+    func commitID(of log: LogName, containing sequence: UInt64) throws -> Digest? {
+        try commit(of: log, containing: sequence)?.header.id(in: mesh)
     }
 }

@@ -15,7 +15,7 @@ struct PermanentNotes {
     ///
     /// - Parameter held: the ids of the records that are known without the notes.
     /// - Returns: also the number of corrupt notes that are not one of those.
-    func load(held: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
+    func load(known: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
         var (entries, lostCount): ([PermanentSet.Entry], Int) = ([], 0)
         for (name, value) in try notes.all(.permanent) {
             // A note that cannot be decoded is counted below.
@@ -26,7 +26,7 @@ struct PermanentNotes {
             }
             // Either the name or the value may be the corrupt part.
             let ids: [Digest] = [Digest(name), entry?.record.id].compactMap { $0 }
-            if held.isDisjoint(with: ids) { lostCount += 1 }
+            if known.isDisjoint(with: ids) { lostCount += 1 }
             // A note that cannot be deleted is found again at the next start.
             try? notes.put(.permanent, name, value: nil)
         }

@@ -72,7 +72,7 @@ package struct PermanentRecords: Sendable {
             try load(keyPrefix: CopyCodec.keyPrefix(in:))
         }
         store.attempt("load the permanent records") {
-            let (entries, lostCount) = try notes.load(held: store.permanentSet.withLock { $0.ids })
+            let (entries, lostCount) = try notes.load(known: store.permanentSet.withLock { $0.ids })
             enforce(insert(entries, isSaved: true))
             guard lostCount > 0 else { return }
             // The code is SQLITE_CORRUPT.
@@ -89,7 +89,7 @@ package struct PermanentRecords: Sendable {
             // A revocation can remove copies, or close a site, whose erasures then need copies.
             if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
-            set.markChanged(affectsCopies ? set.scopes.filter(\.isOfGroup) : [])
+            set.markChanged(affectsCopies ? set.scopes.filter(\.hasGroupAudience) : [])
             set.markChanged(touched.wholeScopes)
             // A token revocation may be waiting for its token.
             set.markChanged(touched.scopes.filter { $0.namespace == AppToken.namespace })

@@ -138,9 +138,9 @@ package final class Republisher: Sendable {
         let isCatchingUp: Bool = store.accessScopes.missing.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
         // While peers resend the scope, check only records known from a copy. Peers lack those.
-        let held: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
+        let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.arrival == nil }
-        let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(held)
+        let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(entries)
         let lost: [PermanentRecord] = missing.filter { !orphans.contains($0) }
         if let target = pass.placement.targetIfLost(in: scope),
             target == .original
@@ -154,7 +154,8 @@ package final class Republisher: Sendable {
         }
         for target in isPostponed ? [] : pass.placement.copies(for: scope) {
             let verified: Int = schedule.withLock { $0.verified[scope]?[target] ?? 0 }
-            let next: ArraySlice<PermanentSet.Entry> = held.dropFirst(verified).prefix(pass.budget)
+            let next: ArraySlice<PermanentSet.Entry> = entries.dropFirst(verified).prefix(
+                pass.budget)
             for entry in next where !orphans.contains(entry.record) {
                 _ = try add(entry.record, at: target, to: &pass)
             }

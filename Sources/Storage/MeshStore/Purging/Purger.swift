@@ -32,7 +32,7 @@ package struct Purger: Sendable {
     private var timers: [Scope: Timer] = [:]
     private var centreRevocations: [UInt64]?
     private var next = Timer(start: 0, wait: .zero)
-    private var discards: Timer = Timer(start: 0, wait: .zero)
+    private var archiveTimer: Timer = Timer(start: 0, wait: .zero)
 
     package init(_ writer: StoreWriter) { self.writer = writer }
 
@@ -59,7 +59,7 @@ package struct Purger: Sendable {
             !changes.audiences.contains($0.key.audience) && !changes.claims.contains($0.key)
         }
         if changes.affectsAll { centreRevocations = nil }
-        if changes.affectsAll { discards = Timer(start: 0, wait: .zero) }
+        if changes.affectsAll { archiveTimer = Timer(start: 0, wait: .zero) }
         next = Timer(start: now, wait: Self.retry)
         // A scope of a namespace with a short retention may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
@@ -85,11 +85,11 @@ package struct Purger: Sendable {
         try store.purging.barriers.save(using: writer)
         try pause()
         try store.purging.exclusively { try forgetOldNotices(at: now) }
-        if discards.remaining(at: now) == .zero {
+        if archiveTimer.remaining(at: now) == .zero {
             try store.purging.exclusively {
                 try DiscardedRecords(store).prune(by: evidence, using: writer)
             }
-            discards = Timer(start: now, wait: discardsInterval)
+            archiveTimer = Timer(start: now, wait: discardsInterval)
         }
         if try !DiscardedRecords(store).directory().isEmpty { wait = min(wait, discardsInterval) }
         next = Timer(start: now, wait: wait)

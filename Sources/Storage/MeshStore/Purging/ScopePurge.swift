@@ -142,9 +142,9 @@ struct ScopePurge {
             try writer.purges.run(.metadata(progressKey, progress.encoded))
             store.purging.revokedScopes.withLock { _ = $0.remove(scope) }
         }
-        let isHolding: Bool = ledger.value.isHolding(under: rule)
+        let keepsUnlistedPurged: Bool = ledger.value.isHolding(under: rule)
         let input: [UInt8] =
-            Blake2b.hash(Array("\(policies.etag) \(etag) \(isHolding)".utf8)).array
+            Blake2b.hash(Array("\(policies.etag) \(etag) \(keepsUnlistedPurged)".utf8)).array
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
         let lists = ScopeLists(of: scope, records)

@@ -28,7 +28,7 @@ package struct CopyNote {
         CopyIdentity(
             copyID: store.process.read { $0.originID ?? $0.copyID },
             certificate: store.identity.certificate.encoded,
-            isRefilling: store.accessScopes.isNewOrRestored)
+            isNewOrRestored: store.accessScopes.isNewOrRestored)
     }
 
     /// The value that should be stored now.

@@ -230,7 +230,7 @@ package struct FeedBookmarks: Sendable {
                 var isVerified: Bool = true
                 let isSameHistory = try progress.compare(with: heads, summarised: [:]) {
                     log, last in
-                    if let id = try snapshot.commitID(of: log, holding: last) { return id }
+                    if let id = try snapshot.commitID(of: log, containing: last) { return id }
                     // Retention removes a commit with its entries, and the feed reports them.
                     let hasExpired: Bool =
                         try own != nil

@@ -29,7 +29,7 @@ package struct FleetChanges: Sendable {
 
     /// Whether this server's site was removed from a scope's group, so it must not be served.
     package func isWithdrawn(_ scope: Scope) -> Bool {
-        scope.isOfGroup && state.withdraws(scope, from: store.identity.certificate.ticket)
+        scope.hasGroupAudience && state.withdraws(scope, from: store.identity.certificate.ticket)
     }
 
     package func request(for change: FleetChange) throws -> WriteRequest {

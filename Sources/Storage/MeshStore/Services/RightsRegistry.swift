@@ -18,7 +18,7 @@ package struct RightsRegistry: Sendable {
     private static let prefix: String = "rights-released/"
     /// Names the local note that lists the former servers whose rights this one has inherited. Its
     /// value is a format byte (1), followed by 32-byte node IDs.
-    private static let inheritedNote: [UInt8] = Array("inherited".utf8)
+    private static let inheritedNoteName: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
 
@@ -101,7 +101,7 @@ package struct RightsRegistry: Sendable {
 
     func withholdIfRestored() {
         let isRestored = store.process.observeRestore { apply(.restored) }
-        if isRestored { store.observers.rightsReleased(.restored) }
+        if isRestored { store.observers.rightsChanged(.restored) }
     }
 
     /// Stops waiting for possibly missing decrements, at an operator's request.
@@ -114,11 +114,11 @@ package struct RightsRegistry: Sendable {
     package func saveInherited() throws {
         guard let nodes = directory.inherited, store.suspension == nil else { return }
         try store.notes.put(
-            .copy, Self.inheritedNote, value: [1] + nodes.sorted().flatMap(\.array))
+            .copy, Self.inheritedNoteName, value: [1] + nodes.sorted().flatMap(\.array))
     }
 
     package func loadInherited() throws {
-        guard let note = try store.notes.all(.copy, named: [Self.inheritedNote]).first else {
+        guard let note = try store.notes.all(.copy, named: [Self.inheritedNoteName]).first else {
             return
         }
         let nodes: [NodeID] = stride(from: 1, to: note.value.count, by: 32).compactMap {
@@ -212,7 +212,7 @@ package struct RightsRegistry: Sendable {
 
     private func publish(_ update: RightsDirectory.Update) {
         apply(update)
-        store.observers.rightsReleased(update)
+        store.observers.rightsChanged(update)
     }
 
     private static func releasedNode(in record: Record) -> NodeID? {

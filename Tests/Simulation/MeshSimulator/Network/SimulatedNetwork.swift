@@ -246,7 +246,7 @@ final class SimulatedNetwork {
         endpoints[end.node.index]?[end.id.number] = nil
         transmit(.close(reason: reason), from: end)
         guard end.process == end.node.process else { return }
-        if let remainder = end.multiplexer?.remainder, let peer = end.remote?.node.id {
+        if let remainder = end.multiplexer?.blocksToRetain, let peer = end.remote?.node.id {
             retained[end.node.index, default: RetainedBlocks()].keep(remainder, of: peer)
         }
         guard notifies else { return }

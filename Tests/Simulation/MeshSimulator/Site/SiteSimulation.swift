@@ -229,7 +229,7 @@ package final class SiteSimulation {
         }
     }
 
-    private func ingest(_ server: Server, _ id: LinkID, ticket: IngestTicket) {
+    private func ingest(_ server: Server, _ id: LinkID, ticket: IngestRequest) {
         let message = ticket.message
         let log = LogName(scope: message.scope, author: message.author)
         let frontier = server.frontiers[log] ?? 0

@@ -25,10 +25,10 @@ import Testing
         let message = try f.mesh.message(f.own)
         var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh)
         acknowledger.committed(message)
-        let want = AckTracker.PendingWrite(
+        let write = AckTracker.PendingWrite(
             number: 1, log: message.log, through: 1, level: .central,
             deadline: f.now.advanced(by: .seconds(5)))
-        acknowledger.wait(for: want, links: f.links, now: f.now, &f.out)
+        acknowledger.wait(for: write, links: f.links, now: f.now, &f.out)
         let sent = f.effects().sent
         let request = AckRequest(message.log, through: 1, hasUplink ? .receiver : .centre)
         #expect(
@@ -39,15 +39,15 @@ import Testing
     func `acknowledge a commit once it is stored, unless draining`(isDraining: Bool) throws {
         let link = f.link()
         let message = try f.mesh.message(link.certificate)
-        var witness = AckResponder(identity: f.membership.identity)
-        try witness.receive(
+        var responder = AckResponder(identity: f.membership.identity)
+        try responder.receive(
             request: AckRequest(message.log, through: 1, .receiver).encoded, on: link,
             isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership,
             &f.out)
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
-        witness.stored(
+        responder.stored(
             message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
         #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
     }

@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `dial the centre unless the gateway does`(isRelieved: Bool) throws {
+    func `dial the centre unless the gateway does`(hasGateway: Bool) throws {
         let (centre, address) = (f.link(site: "hq"), "centre:7374" as Address)
         f.admit(centre)
         _ = f.links.remove(centre.id)
@@ -74,10 +74,10 @@ import Testing
         dialler.restore(centre.node, at: address, now: f.now)
         f.advance(.seconds(5))
         dialler.dial(
-            Dialler.WANPolicy(reliesOnGateway: isRelieved), links: f.links,
+            Dialler.WANPolicy(reliesOnGateway: hasGateway), links: f.links,
             membership: f.membership,
             isRevoked: { _ in false }, now: f.now, &f.out)
-        #expect(f.effects().dialled == (isRelieved ? [] : [address]))
+        #expect(f.effects().dialled == (hasGateway ? [] : [address]))
     }
 
     @Test func `announce an uplink until the store fails`() {

@@ -28,13 +28,13 @@ import Testing
     }
 
     /// Each generation has added 3, and given the other server 1 of it.
-    private func version(of node: NodeID, generations: Range<UInt64>, named: UInt64? = nil)
+    private func version(of node: NodeID, generations: Range<UInt64>, incrementID: UInt64? = nil)
         -> HeldVersion
     {
         let entries: [CounterCell.Entry] = generations.map { generation in
             var entry = CounterCell.Entry(generation: WriterGeneration(generation))
             (entry.count, entry.total) = (1, 3)
-            entry.recent = [Increment(id: named ?? generation, amount: 3)]
+            entry.recent = [Increment(id: incrementID ?? generation, amount: 3)]
             entry.transfers = [.init(to: CounterCell.Transfer.shortID(of: other), amount: 1)]
             return entry
         }
@@ -75,8 +75,8 @@ import Testing
         // Each case is a set of cells, and how many of them stay active under a new summary.
         let changes: [([HeldVersion], Int)] = [
             (Array(live.dropFirst()), 1),
-            (live + [version(of: other, generations: 8000..<8001, named: 70)], 3),
-            (live + [version(of: own, generations: 70..<71, named: 8000)], 3),
+            (live + [version(of: other, generations: 8000..<8001, incrementID: 70)], 3),
+            (live + [version(of: own, generations: 70..<71, incrementID: 8000)], 3),
         ]
         for (changed, active) in changes {
             var cache: RuleCache = cache

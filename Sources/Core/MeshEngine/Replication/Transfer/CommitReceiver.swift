@@ -79,13 +79,13 @@ struct CommitReceiver {
         }
         let relay: ReceivedCommits.Sender = link.sharesClients ? .neighbour : .otherSite
         let sender: ReceivedCommits.Sender = link.node == message.author.node ? .author : relay
-        let ticket = IngestTicket(
+        let request = IngestRequest(
             received: ReceivedCommits(message, from: sender), byteCount: bytes.count)
         // A message may not overtake a parked one of the same log.
         if let need = states[link.id]?.parked.blockingNeed(message) {
-            park(ticket, until: need, on: link.id, now: now)
+            park(request, until: need, on: link.id, now: now)
         } else {
-            out.emit(.ingest(link.id, ticket))
+            out.emit(.ingest(link.id, request))
         }
     }
 
@@ -93,15 +93,15 @@ struct CommitReceiver {
     ///
     /// - Returns: false if the message was parked.
     mutating func settle(
-        _ ticket: IngestTicket, outcome: IngestOutcome, on id: LinkID,
+        _ request: IngestRequest, outcome: IngestOutcome, on id: LinkID,
         credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
-        let log: LogName = ticket.message.log
+        let log: LogName = request.message.log
         if let need = need(of: log, outcome, on: id, credentials: &credentials, &out) {
-            park(ticket, until: need, on: id, now: now)
+            park(request, until: need, on: id, now: now)
             return false
         }
-        returnCredit(for: ticket, on: id, &out)
+        returnCredit(for: request, on: id, &out)
         if let dependency = outcome.waitsFor {
             backOff(log, cause: .waits(dependency), now: now, &out)
         }
@@ -171,7 +171,7 @@ struct CommitReceiver {
     /// - Returns: whether any log was blocked.
     mutating func unblockGroups() -> Bool {
         pausedLogs.resume { log, cause in
-            if case .blocked = cause { log.scope.isOfGroup } else { false }
+            if case .blocked = cause { log.scope.hasGroupAudience } else { false }
         }
     }
 
@@ -193,23 +193,23 @@ struct CommitReceiver {
             case .other(let dependency):
                 backOff(entry.log, cause: .waits(dependency), now: now, &out)
             }
-            returnCredit(for: entry.ticket, on: id, &out)
+            returnCredit(for: entry.request, on: id, &out)
         }
         return !expired.isEmpty
     }
 
     private mutating func park(
-        _ ticket: IngestTicket, until need: ParkedMessages.Need, on id: LinkID, now: Instant
+        _ request: IngestRequest, until need: ParkedMessages.Need, on id: LinkID, now: Instant
     ) {
-        states[id]?.parked.add(ticket, need, now: now)
+        states[id]?.parked.add(request, need, now: now)
         parking.insert(id)
     }
 
     private mutating func retry(
         on id: LinkID, _ out: inout Output, where isReady: (ParkedMessages.Need) -> Bool
     ) {
-        for ticket in states[id]?.parked.take(where: isReady) ?? [] {
-            out.emit(.ingest(id, ticket))
+        for request in states[id]?.parked.take(where: isReady) ?? [] {
+            out.emit(.ingest(id, request))
         }
     }
 
@@ -220,9 +220,10 @@ struct CommitReceiver {
         if !pausedLogs.pause(log, cause, now: now) { out.count(.logsHeldOverLimit) }
     }
 
-    private mutating func returnCredit(for ticket: IngestTicket, on id: LinkID, _ out: inout Output)
-    {
-        guard let credit = states[id]?.window.processed(ticket.byteCount) else { return }
+    private mutating func returnCredit(
+        for request: IngestRequest, on id: LinkID, _ out: inout Output
+    ) {
+        guard let credit = states[id]?.window.processed(request.byteCount) else { return }
         out.send(.credit(UInt32(clamping: credit)), to: id)
     }
 }

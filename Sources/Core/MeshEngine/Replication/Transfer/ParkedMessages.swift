@@ -17,10 +17,10 @@ struct ParkedMessages {
 
     struct Entry {
         let need: Need
-        let ticket: IngestTicket
+        let request: IngestRequest
         let at: Instant
 
-        var log: LogName { ticket.message.log }
+        var log: LogName { request.message.log }
     }
 
     private var entries: [Entry] = []
@@ -37,15 +37,15 @@ struct ParkedMessages {
 
     func waits(for need: Need) -> Bool { entries.contains { $0.need == need } }
 
-    mutating func add(_ ticket: IngestTicket, _ need: Need, now: Instant) {
-        entries.append(Entry(need: need, ticket: ticket, at: now))
+    mutating func add(_ request: IngestRequest, _ need: Need, now: Instant) {
+        entries.append(Entry(need: need, request: request, at: now))
     }
 
     /// Removes and returns the messages that can be retried, in order of arrival.
-    mutating func take(where isReady: (Need) -> Bool) -> [IngestTicket] {
+    mutating func take(where isReady: (Need) -> Bool) -> [IngestRequest] {
         let ready = entries.filter { isReady($0.need) }
         if !ready.isEmpty { entries.removeAll { isReady($0.need) } }
-        return ready.map(\.ticket)
+        return ready.map(\.request)
     }
 
     mutating func takeExpired(now: Instant, certificates: Duration, others: Duration) -> [Entry] {

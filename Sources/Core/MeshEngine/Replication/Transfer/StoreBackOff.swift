@@ -15,7 +15,7 @@ struct StoreBackOff {
         var pause: Duration = .zero
         var start: Instant?
 
-        mutating func hold(_ log: LogName, from link: LinkID, now: Instant) {
+        mutating func add(_ log: LogName, from link: LinkID, now: Instant) {
             if start == nil { (start, pause) = (now, min(max(pause * 2, shortest), longest)) }
             logs.insert(log)
             links.insert(link)
@@ -47,19 +47,19 @@ struct StoreBackOff {
 
     var isPaused: Bool { !application.logs.isEmpty || !system.logs.isEmpty }
 
-    func holds(_ log: LogName) -> Bool {
+    func contains(_ log: LogName) -> Bool {
         application.logs.contains(log) || system.logs.contains(log)
     }
 
     /// Adds a log that the store has failed to write, and starts a pause unless one is running.
     ///
     /// - Returns: false if there is no room for the log, which every round then fetches.
-    mutating func hold(_ log: LogName, from link: LinkID, now: Instant) -> Bool {
-        guard application.logs.count + system.logs.count < limit else { return holds(log) }
+    mutating func add(_ log: LogName, from link: LinkID, now: Instant) -> Bool {
+        guard application.logs.count + system.logs.count < limit else { return contains(log) }
         if log.scope.isBuiltIn {
-            system.hold(log, from: link, now: now)
+            system.add(log, from: link, now: now)
         } else {
-            application.hold(log, from: link, now: now)
+            application.add(log, from: link, now: now)
         }
         return true
     }
