@@ -208,6 +208,6 @@ extension MissingRange {
     package init(_ share: PartitionMap.Share, _ error: (any Error)?) {
         self.init(
             range: share.range.description, partition: share.owner,
-            reason: error.map { RelayFailure($0).description } ?? "no shard covers it")
+            reason: error.map { RelayFailure($0).description } ?? "no partition covers it")
     }
 }

@@ -24,7 +24,7 @@ struct ScatterGather: Sendable {
             }
         }
 
-        /// Throws if a shard did not respond. Use it where an incomplete result would do harm.
+        /// Throws if a partition did not respond. Use it where an incomplete result would do harm.
         func requireComplete() throws {
             if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
         }
@@ -42,7 +42,7 @@ struct ScatterGather: Sendable {
     let forwarder: ShardForwarder
     private let gaps: Gaps = Gaps()
 
-    /// Runs `merge`, and marks its response as partial if a shard did not respond.
+    /// Runs `merge`, and marks its response as partial if a partition did not respond.
     static func response(
         to call: Call, _ forwarder: ShardForwarder, merge: (ScatterGather) async throws -> Response
     ) async throws -> Response {
@@ -104,7 +104,7 @@ struct ScatterGather: Sendable {
         if view.isFine, !parts.missing.isEmpty {
             view = WhyView(
                 view.subject, .behind,
-                detail: "a shard did not respond, so its sites were not checked",
+                detail: "a partition did not respond, so its sites were not checked",
                 next: "run: meshctl sites")
         }
         return try .json(view)
