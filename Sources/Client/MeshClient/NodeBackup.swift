@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshAPI
-
 extension NodeClient {
     /// Passes a backup of the server to `receive` as a tar archive, piece by piece. It contains the
     /// server's keys, and is served only on the admin socket.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshContent
-internal import MeshCore
 package import MeshReplication
 internal import MeshTrust
 

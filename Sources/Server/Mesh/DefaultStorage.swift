@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshSQLite
-internal import MeshStore
 public import Logging
 
 // The only file of this target that names a database; `tools/lint/run` enforces it.

@@ -4,7 +4,6 @@ internal import FoundationEssentials
 internal import Glibc
 public import Logging
 public import Mesh
-internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
-internal import MeshRules
 internal import MeshStore
 internal import Synchronization
 

@@ -2,7 +2,6 @@
 
 internal import Glibc
 package import MeshContent
-internal import MeshCore
 
 /// The metadata that changes whenever a file does.
 ///

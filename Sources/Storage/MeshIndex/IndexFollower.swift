@@ -5,7 +5,6 @@ internal import Dispatch
 internal import Glibc
 internal import MeshCore
 internal import MeshQuery
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore

@@ -2,8 +2,6 @@
 
 internal import FoundationEssentials
 internal import MeshCore
-internal import MeshCrypto
-internal import MeshRules
 package import MeshStore
 internal import MeshTrust
 internal import Synchronization

@@ -3,7 +3,6 @@
 package import MeshCrypto
 package import MeshRules
 package import MeshStore
-internal import MeshTrust
 
 /// Stores a node's records in SQLite files in its data directory.
 package struct SQLiteBackend: StorageBackend {

@@ -3,7 +3,6 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshBasics
-internal import MeshCore
 package import MeshCrypto
 internal import MeshSQLite
 internal import MeshStore

@@ -2,7 +2,6 @@
 
 internal import MeshCore
 package import MeshCrypto
-internal import MeshReplication
 package import MeshTrust
 
 /// The name, role and seeds of a server that needs an enrolment ticket.

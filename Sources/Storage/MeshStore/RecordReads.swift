@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
 package import MeshTrust
-internal import Synchronization
 
 /// One entry of the change feed, with the current state of its key.
 package struct StoredChange: Sendable {

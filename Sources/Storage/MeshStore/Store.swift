@@ -4,7 +4,6 @@ internal import MeshCore
 package import MeshCrypto
 // A store acts for one identity, so its users need that module too.
 @_exported public import MeshIdentity
-internal import MeshReplication
 package import MeshRules
 internal import MeshTrust
 internal import Synchronization

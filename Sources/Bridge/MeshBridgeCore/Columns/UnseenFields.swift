@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
-internal import MeshQuery
 
 /// Notices typed columns whose field no value has, which usually means that it is misspelt.
 package struct UnseenFields: Sendable {

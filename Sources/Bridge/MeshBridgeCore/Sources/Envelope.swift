@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
-internal import MeshCore
 
 /// A CloudEvent in the structured JSON format, or in the binary mode of a broker's binding.
 struct Envelope {

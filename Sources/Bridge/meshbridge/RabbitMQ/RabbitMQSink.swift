@@ -2,7 +2,6 @@
 
 import CRabbitMQ
 import MeshBridgeCore
-import MeshClient
 
 /// Publishes persistent messages with publisher confirms.
 actor RabbitMQSink: Sink {

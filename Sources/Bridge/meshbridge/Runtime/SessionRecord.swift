@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshBridgeCore
 import MeshClient
 
 /// Remembers in the mesh which session a source had at its broker. Without it, a lost session

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshBridgeCore
 import Synchronization
 
 /// A source whose `open` takes a lock but no messages, so that reopening causes no redelivery.

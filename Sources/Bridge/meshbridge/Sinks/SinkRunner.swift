@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshBridgeCore
-import MeshClient
 
 /// Delivers the change feed to one sink, a batch at a time. The feed position advances only when
 /// every event of the batch is confirmed or a dead letter.

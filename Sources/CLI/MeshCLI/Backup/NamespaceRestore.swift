@@ -2,7 +2,6 @@
 
 import FoundationEssentials
 import Glibc
-import MeshBackup
 import MeshBasics
 import MeshClient
 import MeshCore

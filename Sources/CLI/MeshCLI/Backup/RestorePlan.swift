@@ -4,7 +4,6 @@ import FoundationEssentials
 import Glibc
 import MeshClient
 import MeshCore
-import MeshReplication
 import MeshStore
 
 /// The writes that a preview has shown, in batches. They wait in an unlinked file, so a namespace

@@ -6,7 +6,6 @@ import MeshBackup
 import MeshIdentity
 import MeshSQLite
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 /// Rebuilds a server's data directory. Nothing in it changes until the backup has been verified.

@@ -7,7 +7,6 @@ import MeshClient
 import MeshContent
 import MeshCore
 import MeshCrypto
-import MeshTrust
 
 struct ContentCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,11 +3,7 @@
 import FoundationEssentials
 import Glibc
 import MeshAPI
-import MeshBasics
 import MeshContent
-import MeshCore
-import MeshCrypto
-import MeshTrust
 
 /// A directory that is being published, with its files split into content-defined chunks.
 struct ContentFolder {

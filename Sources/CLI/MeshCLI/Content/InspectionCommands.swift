@@ -4,8 +4,6 @@ import ArgumentParser
 import FoundationEssentials
 import MeshClient
 import MeshContent
-import MeshCore
-import MeshProcess
 
 /// The arguments that `content list` and `content status` share.
 struct ChannelOptions: ParsableArguments {

@@ -2,12 +2,10 @@
 
 import FoundationEssentials
 import Glibc
-import MeshAPI
 import MeshBasics
 import MeshContent
 import MeshCore
 import MeshCrypto
-import MeshTrust
 
 /// The keys and counters with which an operator signs the releases of content channels.
 extension KeyDirectory {

@@ -5,7 +5,6 @@ import FoundationEssentials
 import MeshClient
 import MeshContent
 import MeshCore
-import MeshCrypto
 import MeshTrust
 
 /// The steps that publishing commands share: fetching, verifying and uploading releases.

@@ -3,8 +3,6 @@
 import FoundationEssentials
 import MeshClient
 import MeshContent
-import MeshCore
-import MeshCrypto
 import MeshTrust
 
 /// Signs new releases (versions) of a content channel.

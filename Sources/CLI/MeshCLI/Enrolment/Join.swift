@@ -4,11 +4,8 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import MeshBasics
-import MeshCore
 import MeshCrypto
 import MeshIdentity
-import MeshReplication
-import MeshSetup
 import MeshTrust
 
 struct Join: ParsableCommand {

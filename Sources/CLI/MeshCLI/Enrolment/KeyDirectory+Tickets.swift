@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import MeshCore
 import MeshCrypto
 import MeshIdentity
-import MeshReplication
 import MeshSetup
 import MeshTrust
 

@@ -3,10 +3,6 @@
 import ArgumentParser
 import Glibc
 import MeshClient
-import MeshCore
-import MeshCrypto
-import MeshSetup
-import MeshTrust
 
 struct Leave: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,12 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import MeshBasics
 import MeshCore
-import MeshCrypto
-import MeshIdentity
-import MeshReplication
-import MeshSetup
 import MeshTrust
 
 struct MeshCommand: ParsableCommand {

@@ -3,7 +3,6 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import MeshCore
 import MeshCrypto
 import MeshIdentity
 import MeshSchema4

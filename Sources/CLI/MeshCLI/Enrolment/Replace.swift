@@ -3,7 +3,6 @@
 import ArgumentParser
 import Glibc
 import MeshClient
-import MeshCore
 import MeshCrypto
 import MeshSetup
 import MeshTrust

@@ -2,7 +2,6 @@
 
 public import ArgumentParser
 import MeshClient
-import MeshCore
 
 struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,7 +3,6 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshClient
-import MeshCore
 import MeshCrypto
 import MeshIdentity
 import MeshSetup

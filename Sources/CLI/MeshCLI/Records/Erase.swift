@@ -8,7 +8,6 @@ import MeshClient
 import MeshCore
 import MeshCrypto
 import MeshReplication
-import MeshSetup
 import MeshTrust
 
 /// Submits erasures: signed orders to remove every version of some keys from all servers.

@@ -3,7 +3,6 @@
 import FoundationEssentials
 import MeshAPI
 import MeshClient
-import MeshCore
 import MeshReplication
 
 /// Counts the log entries or tombstones of a namespace that are older than a period.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import MeshCore
 import MeshReplication
 
 /// Everything that an operator sets for a namespace.

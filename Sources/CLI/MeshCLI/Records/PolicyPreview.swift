@@ -2,7 +2,6 @@
 
 import MeshAPI
 import MeshClient
-import MeshCore
 import MeshReplication
 
 /// Counts the records that a change of policy would remove or make unusable.

@@ -3,7 +3,6 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshClient
-import MeshIdentity
 
 struct SiteOption: ParsableArguments {
     @Option(help: "The site, in a per-site namespace. Default: the server's own site.")

@@ -3,8 +3,6 @@
 import FoundationEssentials
 import Glibc
 import MeshBasics
-import MeshClient
-import MeshCore
 import MeshProcess
 import MeshTrust
 

@@ -4,10 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import MeshAPI
-import MeshBasics
 import MeshIdentity
-import MeshProcess
-import Synchronization
 
 /// The operator's saved connections by name, as stored in `contexts.json`. `used` is the default.
 struct Contexts: Codable {

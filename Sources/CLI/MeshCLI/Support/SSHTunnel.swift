@@ -3,9 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import MeshAPI
 import MeshBasics
-import MeshIdentity
 import MeshProcess
 import Synchronization
 

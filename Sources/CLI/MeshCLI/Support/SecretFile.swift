@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import FoundationEssentials
-import MeshClient
 import MeshIdentity
 
 /// Writes a secret to a file that only its owner can read.

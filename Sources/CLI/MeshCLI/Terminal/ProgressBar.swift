@@ -2,9 +2,6 @@
 
 import ArgumentParser
 import FoundationEssentials
-import MeshClient
-import MeshContent
-import MeshCore
 import MeshProcess
 
 /// Shows a byte count on standard error, if that is a terminal.

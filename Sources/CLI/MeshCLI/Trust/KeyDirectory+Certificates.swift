@@ -2,10 +2,8 @@
 
 import FoundationEssentials
 import Glibc
-import MeshBasics
 import MeshClient
 import MeshCore
-import MeshProcess
 import MeshTrust
 
 /// A command that signs does not trust the connected server. It accepts only what the mesh's keys

@@ -3,7 +3,6 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import MeshBasics
 import MeshCore
 import MeshCrypto
 import MeshIdentity

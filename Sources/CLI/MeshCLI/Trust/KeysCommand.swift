@@ -7,7 +7,6 @@ import MeshBasics
 import MeshClient
 import MeshCore
 import MeshCrypto
-import MeshSetup
 import MeshTrust
 
 struct KeysCommand: AsyncParsableCommand {

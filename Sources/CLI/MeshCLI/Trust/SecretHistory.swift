@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
-import MeshCrypto
 import MeshTrust
 
 /// The mesh secrets (pre-shared keys of the link handshake) in a key directory, by epoch.

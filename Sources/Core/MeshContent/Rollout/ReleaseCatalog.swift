@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshCrypto
 
 /// The known releases (versions) of one content channel, and the state of their rollouts. A rollout

@@ -2,7 +2,6 @@
 
 internal import MeshCore
 internal import MeshLink
-internal import MeshReplication
 internal import MeshTrust
 
 /// An authenticated connection to a peer. Each protocol keeps its own state under the link's `id`.

@@ -2,7 +2,6 @@
 
 internal import MeshCore
 internal import MeshLink
-internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 

@@ -2,7 +2,6 @@
 
 package import MeshCore
 internal import MeshLink
-internal import MeshReplication
 package import MeshTrust
 
 /// One linked peer as operators see it.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust

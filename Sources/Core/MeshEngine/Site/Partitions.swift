@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshDiscovery
 internal import MeshLink
 internal import MeshMembership
-internal import MeshReplication
 internal import MeshTrust
 
 /// Keeps each site linked to one partition of the centre, and refers it there from any other.

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
-
 /// Constants of compression that both ends of a link must agree on. See `LinkProtocol`.
 package enum CompressionFormat {
     /// The message type of a compressed message.

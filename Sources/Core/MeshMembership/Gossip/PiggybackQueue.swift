@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
-
 /// The rumours that wait to be piggybacked on datagrams, at most one for each subject.
 struct PiggybackQueue: Sendable {
     private struct Entry {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshCrypto
 
 /// How often a server publishes health reports, and how long they stay valid.
 package enum ReportTuning {

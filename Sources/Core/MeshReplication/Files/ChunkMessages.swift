@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
-
 extension CommitsMessage {
     /// Records below this size are sent with normal priority, even if they are part of a file.
     package static let chunkBytesMin: Int = 16 << 10

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 
 /// The last phase of anti-entropy, for a log that has the same length but a different hash at the
 /// peer. The sides take turns to descend its Merkle tree, until they find the records that differ.

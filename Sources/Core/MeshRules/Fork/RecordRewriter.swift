@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 
 /// A record that has lost a fork or its proof, and that this node writes again under a new dot.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshCrypto
 package import MeshReplication
 
 /// One bounded step of a sweep, which removes the records that purge lists or erasures name.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshReplication
 
 /// A stored record with its bytes, verified as it was read.
 package struct StoredRow: Sendable {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 
 /// XOR parity over the hashes of a commit's records, from which a lost hash can be recovered.

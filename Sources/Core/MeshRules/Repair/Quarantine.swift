@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 
 /// Removes corrupt rows and marks them to be refetched from a peer, with their proofs.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 
 /// Drops the oldest superseded records of the shares that exceed their quota.
 ///

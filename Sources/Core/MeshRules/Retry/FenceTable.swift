@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 package import MeshReplication
 
 /// Stores fences. A fence is a server's promise never to apply a request, which lets another server

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
-internal import MeshTrust
 
 /// Collects the requests that two servers may both have applied after a client failed over, and
 /// loads the data to reconcile them. `VersionRepair` and `DuplicateIncrements` plan the

@@ -2,7 +2,6 @@
 
 internal import MeshCore
 internal import MeshReplication
-internal import MeshTrust
 
 /// Decides whether this node may apply an increment. See the article `CounterFormat`.
 ///

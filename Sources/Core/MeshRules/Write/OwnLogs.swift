@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 
 /// Decides what a writer generation may claim to have seen of this node's logs in one scope.

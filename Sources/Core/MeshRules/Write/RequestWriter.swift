@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
-internal import MeshTrust
 
 /// Applies a client's request atomically, and stores its receipts for a retry.
 struct RequestWriter {

@@ -3,8 +3,6 @@
 internal import Logging
 package import MeshAPI
 internal import MeshContent
-internal import MeshCore
-internal import MeshEngine
 internal import MeshMembership
 internal import MeshRules
 internal import MeshStore

@@ -4,7 +4,6 @@ internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshBackup
-internal import MeshCore
 internal import MeshStore
 internal import MeshTrust
 

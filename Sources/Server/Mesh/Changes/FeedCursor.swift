@@ -3,7 +3,6 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
-internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 

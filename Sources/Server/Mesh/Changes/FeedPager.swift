@@ -6,7 +6,6 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 
 /// Converts the store's change feed into the events and resumable progress of `POST /v1/changes`.
 package struct FeedPager: Sendable {

@@ -7,7 +7,6 @@ internal import MeshIdentity
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 
 /// Follows the change feed and decodes the records that affect content.
 struct ContentRecordReader {

@@ -3,7 +3,6 @@
 internal import Dispatch
 internal import MeshContent
 internal import MeshContentStore
-internal import MeshCore
 internal import Synchronization
 
 /// Why a served file cannot be read.

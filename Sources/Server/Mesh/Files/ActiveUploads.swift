@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
-internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import Synchronization

@@ -6,7 +6,6 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
-internal import MeshTrust
 
 /// The rollout status of every content channel, with a row for each server that should have it.
 package struct AssessedContent: Sendable {

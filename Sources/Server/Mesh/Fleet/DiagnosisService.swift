@@ -4,7 +4,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
-internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust

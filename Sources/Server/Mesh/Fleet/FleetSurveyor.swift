@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshStore
-internal import MeshTrust
 
 /// What a `FleetSurvey`, the snapshot of all known servers, reads from.
 struct FleetSurveyor: Sendable {

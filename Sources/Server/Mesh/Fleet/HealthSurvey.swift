@@ -5,7 +5,6 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
-internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization

@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshHealth
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 
 /// Turns unacknowledged incidents (recorded events that may have lost or duplicated data) into
 /// health issues. It rereads only the sites that have changed.

@@ -5,7 +5,6 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 
 /// Lists, shows and acknowledges incidents: recorded events, such as a restored disk or a cloned
 /// server, that may have lost or duplicated data.

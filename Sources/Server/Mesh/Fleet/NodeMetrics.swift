@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshAPI
 package import MeshBasics
 internal import MeshCore
 internal import MeshEngine
@@ -8,7 +7,6 @@ internal import MeshHealth
 internal import MeshMembership
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 internal import Synchronization
 
 extension Metric {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
-internal import MeshCore
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore

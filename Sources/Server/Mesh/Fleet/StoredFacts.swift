@@ -3,7 +3,6 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshHealth
-internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 

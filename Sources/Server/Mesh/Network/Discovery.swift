@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshStore

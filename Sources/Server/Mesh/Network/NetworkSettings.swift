@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshLink
 internal import MeshStore
 internal import MeshTransport

@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 internal import MeshRuntime
-internal import MeshStore
 internal import MeshTrust
 internal import NIOCore
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Logging
-internal import MeshCore
 internal import MeshEngine
 internal import MeshRuntime
 internal import MeshStore

@@ -3,7 +3,6 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
-internal import MeshIndex
 internal import MeshReplication
 internal import MeshRuntime
 internal import MeshStore

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshStore
-internal import MeshTrust
 internal import Synchronization
 
 /// Decides whether applications should use this server.

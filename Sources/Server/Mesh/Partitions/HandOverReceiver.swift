@@ -5,7 +5,6 @@ internal import MeshEngine
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
 /// How long the logs of one scope are.
 struct ScopeFrontiers: Codable, Sendable {

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
-internal import MeshReplication
 internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust

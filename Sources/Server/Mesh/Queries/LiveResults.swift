@@ -4,7 +4,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshIndex
 internal import MeshQuery
-internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 

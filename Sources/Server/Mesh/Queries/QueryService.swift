@@ -2,11 +2,8 @@
 
 public import MeshAPI
 package import MeshBasics
-internal import MeshCore
 internal import MeshIndex
 package import MeshQuery
-internal import MeshReplication
-internal import MeshRules
 internal import MeshStore
 
 /// Finds records by their content, through the indexes that operators define.

@@ -8,7 +8,6 @@ internal import MeshIndex
 package import MeshQuery
 internal import MeshReplication
 internal import MeshRules
-internal import MeshStore
 
 /// Encodes the result of a query. JSON values are embedded as they are, not as strings.
 package enum QueryWriter {

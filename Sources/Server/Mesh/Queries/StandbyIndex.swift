@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Logging
-internal import MeshCore
 internal import MeshIndex
 package import MeshStore
 

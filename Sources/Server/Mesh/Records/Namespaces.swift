@@ -3,7 +3,6 @@
 internal import FoundationEssentials
 package import MeshAPI
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore

@@ -5,7 +5,6 @@ internal import MeshCore
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore
-internal import MeshTrust
 
 /// Refuses a new namespace policy that would make existing records invisible or unwritable in any
 /// partition (shard) of the centre. It reads the database.

@@ -7,7 +7,6 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
-internal import MeshTrust
 
 /// A write or batch that has passed validation and authorization. Nothing is stored yet.
 package final class PreparedWrite: Sendable {

@@ -2,7 +2,6 @@
 
 internal import MeshMembership
 internal import MeshProcess
-internal import MeshReplication
 internal import MeshStore
 
 /// Measures the disk, scrubs the stored records, and frees memory after a busy period.

@@ -1,14 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Logging
-internal import MeshCore
-internal import MeshEngine
 internal import MeshIndex
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
-internal import MeshTrust
-internal import Synchronization
 
 /// Maintains a running node's storage, and restarts the node to rebuild a corrupt database. After a
 /// rebuild it waits until peers have resent the missing records (the refill), and logs what stays

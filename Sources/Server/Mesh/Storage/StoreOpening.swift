@@ -2,7 +2,6 @@
 
 internal import FoundationEssentials
 internal import Logging
-internal import MeshCore
 internal import MeshCrypto
 internal import MeshStore
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshStore
 internal import MeshTrust
 

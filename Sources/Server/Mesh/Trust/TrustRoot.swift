@@ -3,7 +3,6 @@
 package import MeshAPI
 internal import MeshCore
 internal import MeshIdentity
-internal import MeshStore
 internal import MeshTrust
 
 /// Reads and replaces the root document, which lists the mesh's signing keys, and the mesh secret,

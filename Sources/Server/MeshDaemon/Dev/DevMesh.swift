@@ -3,7 +3,6 @@
 import FoundationEssentials
 import Mesh
 import MeshBasics
-import MeshIdentity
 import MeshProcess
 import MeshReplication
 import MeshSetup

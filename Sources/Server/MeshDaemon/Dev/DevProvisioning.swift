@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import MeshCore
 import MeshCrypto
 internal import MeshIdentity
 import MeshReplication

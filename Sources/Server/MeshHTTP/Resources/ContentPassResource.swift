@@ -3,7 +3,6 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
-internal import MeshReplication
 internal import NIOHTTP1
 
 /// Issues passes at `/v1/content/pass`, and accepts them under `/content/`. A pass is a short-lived

@@ -3,7 +3,6 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
-internal import MeshQuery
 internal import NIOCore
 internal import NIOHTTP1
 

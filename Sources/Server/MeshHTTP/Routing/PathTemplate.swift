@@ -2,7 +2,6 @@
 
 internal import MeshAPI
 internal import MeshBasics
-internal import MeshHTTPServer
 
 /// The path of a route, written as `"/v1/records/\(.namespace)/\(rest: .key)"`.
 struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringConvertible {

@@ -4,7 +4,6 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import MeshQuery
 internal import MeshReplication
-internal import MeshTrust
 internal import NIOHTTP1
 
 /// One operation of the API: its path, access rule, shard placement, description and handler.

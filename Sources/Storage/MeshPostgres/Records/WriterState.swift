@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshRules
-internal import MeshStore
 
 /// What the writer keeps in memory between transactions.
 ///

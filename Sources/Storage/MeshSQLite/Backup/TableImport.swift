@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshRules
 internal import MeshSQL
 package import MeshStore
-internal import MeshTrust
 
 /// Imports one namespace from a PostgreSQL backup into an SQLite database, so that it can be read.
 /// Superseded records are left out, so no server may run on the result.

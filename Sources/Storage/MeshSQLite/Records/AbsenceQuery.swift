@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 
 /// Checks with one statement that none of many keys exists, as is usual for imports and orders.
 struct AbsenceQuery {

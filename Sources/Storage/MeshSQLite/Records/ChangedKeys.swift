@@ -3,7 +3,6 @@
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 
 /// Collects the keys that a transaction changes, to update `TombstoneRuns` (the stored ranges of
 /// deleted keys, which lists skip). A scope without tombstones costs no SQL statement.

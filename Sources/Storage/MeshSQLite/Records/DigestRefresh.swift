@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
-internal import MeshStore
 
 /// Recomputes the nodes of the logs' Merkle trees above the leaves that have changed.
 ///

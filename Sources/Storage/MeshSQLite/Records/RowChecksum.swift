@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshSQL
 internal import MeshRules
-internal import MeshStore
 
 /// A checksum over a row's columns, which takes a few nanoseconds.
 ///

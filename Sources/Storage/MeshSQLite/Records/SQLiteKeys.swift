@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 
 /// Lookups and scans by key. `gone IS NULL` selects the records that are not superseded.
 extension SQLiteSnapshot {

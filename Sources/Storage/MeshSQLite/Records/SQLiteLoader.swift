@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
-internal import MeshTrust
 
 /// Loads a `ReadSet`, the data that a transaction step has requested.
 ///

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
-internal import MeshStore
 
 /// Queries for finding the logs that digests omit: those that have no live record and are listed in
 /// a summary, which is a commit that states where a server's earlier logs end.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import MeshCore
 package import MeshCrypto
 package import MeshReplication
 package import MeshRules

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 
 /// Writes the rows of commits and of lost records (`damage`), and restores what other rows imply:
 /// Merkle trees, and a log's first and last commit. `DatabaseRebuild` handles corrupt pages.

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 
 /// The counters that are saved with each transaction.
 struct StoredCounters {

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
-internal import MeshStore
 
 /// Encodes the receipts (the results of each write) of a request with an idempotency key.
 ///

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
-internal import MeshStore
 
 /// Fills `TombstoneRuns`, the stored ranges of deleted keys, from records that an older release or
 /// a rebuild wrote without updating that table.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshSQL
-internal import MeshStore
 
 /// Ranges of consecutive keys whose live records are all tombstones. A list skips each in one seek.
 ///

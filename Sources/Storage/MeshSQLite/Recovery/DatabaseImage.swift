@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshStore
-
 /// The pages of a database with its write-ahead log applied, read without SQLite.
 struct DatabaseImage {
     struct Page {

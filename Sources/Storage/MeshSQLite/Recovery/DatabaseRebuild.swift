@@ -2,7 +2,6 @@
 
 internal import MeshCore
 internal import MeshCrypto
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore

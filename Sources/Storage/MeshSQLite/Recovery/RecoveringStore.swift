@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCrypto
-internal import MeshRules
 package import MeshStore
 internal import MeshTrust
 internal import Synchronization

@@ -4,7 +4,6 @@ internal import FoundationEssentials
 internal import MeshCore
 internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
 internal import Synchronization
 
 /// Stores the reports of recent database rebuilds in a file, so that a restart hides no loss. It

@@ -2,7 +2,6 @@
 
 internal import FoundationEssentials
 internal import MeshCore
-internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 

@@ -5,7 +5,6 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
-internal import MeshStore
 internal import MeshTrust
 
 /// Copies the verifiable rows of a corrupt database into an empty one.

@@ -3,7 +3,6 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
-internal import MeshTrust
 internal import Synchronization
 
 /// Holds each scope's barrier: the purged records that must not be accepted from peers again,

@@ -4,7 +4,6 @@ internal import Dispatch
 package import MeshCore
 internal import MeshReplication
 package import MeshRules
-internal import MeshTrust
 internal import Synchronization
 
 /// Blocking store operations for retention and erasure, which run on a reader thread.

@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
-internal import MeshTrust
 internal import Synchronization
 
 /// Runs the steps of retention that are due for one scope.

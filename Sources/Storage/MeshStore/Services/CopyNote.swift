@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 
 /// The state of one link, in both directions, in the Plumtree broadcast tree of a large site.
 ///

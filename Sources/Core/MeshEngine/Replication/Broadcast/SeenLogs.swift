@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 
 /// The highest sequence number of each log that this server has written or received.
 struct SeenLogs {

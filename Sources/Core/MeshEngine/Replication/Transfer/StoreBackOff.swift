@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshReplication
 
 /// Keeps anti-entropy from fetching logs over and over while the store cannot write them.
 ///
