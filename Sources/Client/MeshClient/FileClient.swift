@@ -38,7 +38,7 @@ public struct FileClient: Sendable {
         receive: ([UInt8]) throws -> Void
     ) async throws -> String {
         var path: String = APICall.target(namespace, key, site: site, under: "files")
-        if let upload { path += "\(site == nil ? "?" : "&")upload=\(NodeClient.escape(upload))" }
+        if let upload { path += "\(site == nil ? "?" : "&")upload=\(Path.escape(upload))" }
         return try await node.connection.download(APICall(path: path), receive: receive)
             .header("Content-Type") ?? ""
     }

@@ -48,9 +48,9 @@ extension APICall {
         _ namespace: String, _ key: String, site: String?, under route: String = "records"
     ) -> String {
         let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(
-            NodeClient.escape)
-        let path = "/v1/\(route)/\(NodeClient.escape(namespace))/" + parts.joined(separator: "/")
-        return site.map { "\(path)?site=\(NodeClient.escape($0))" } ?? path
+            Path.escape)
+        let path = "/v1/\(route)/\(Path.escape(namespace))/" + parts.joined(separator: "/")
+        return site.map { "\(path)?site=\(Path.escape($0))" } ?? path
     }
 
     /// A request with a body of the type `application/json`.

@@ -9,7 +9,7 @@ package struct IncidentClient: Sendable {
     package init(_ node: NodeClient) { self.node = node }
 
     package func list(site: String?) async throws -> IncidentsView {
-        try await node.get("/v1/incidents" + (site.map { "?site=\(NodeClient.escape($0))" } ?? ""))
+        try await node.get("/v1/incidents" + Path.site(site))
     }
 
     package func details(of incident: IncidentView) async throws -> IncidentView {
@@ -25,11 +25,11 @@ package struct IncidentClient: Sendable {
         -> ResponseLines
     {
         let path: String =
-            "/v1/discarded/\(NodeClient.escape(namespace))/\(NodeClient.escape(server))"
-        return try await node.lines("\(path)?incident=\(NodeClient.escape(incident))")
+            "/v1/discarded/\(Path.escape(namespace))/\(Path.escape(server))"
+        return try await node.lines("\(path)?incident=\(Path.escape(incident))")
     }
 
     private func path(of incident: IncidentView, _ suffix: String = "") -> String {
-        "/v1/incidents/\(NodeClient.escape(incident.id))\(suffix)?site=\(NodeClient.escape(incident.site))"
+        "/v1/incidents/\(Path.escape(incident.id))\(suffix)?site=\(Path.escape(incident.site))"
     }
 }

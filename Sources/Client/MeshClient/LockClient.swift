@@ -20,7 +20,7 @@ package struct LockClient: Sendable {
     /// Asks a server that escrows the key of `server` for a code; only over the admin socket.
     package func issueCode(for server: String, challenge: String) async throws -> String {
         let path: String =
-            "/v1/unlock-codes/\(NodeClient.escape(server))?challenge=\(NodeClient.escape(challenge))"
+            "/v1/unlock-codes/\(Path.escape(server))?challenge=\(Path.escape(challenge))"
         let body: UnlockCodeBody = try NodeClient.decode(
             try await node.connection.perform(APICall(method: "POST", path: path)))
         return body.code

@@ -21,14 +21,14 @@ package struct MaintenanceClient: Sendable {
 
     package func tlsCertificates(after site: String?) async throws -> TLSCertificatesView {
         try await node.get(
-            "/v1/tls-certificates" + (site.map { "?after=\(NodeClient.escape($0))" } ?? ""))
+            "/v1/tls-certificates" + (site.map { "?after=\(Path.escape($0))" } ?? ""))
     }
 
     /// Stores a renewal, which then replicates to the site.
     package func submit(_ renewal: TLSRenewalView, site: String) async throws {
         _ = try await node.connection.perform(
             APICall(
-                method: "POST", path: "/v1/tls-renewals?site=\(NodeClient.escape(site))",
+                method: "POST", path: "/v1/tls-renewals?site=\(Path.escape(site))",
                 headers: [("Content-Type", "application/json")],
                 body: Array(try MeshJSON.encode(renewal))))
     }

@@ -30,7 +30,7 @@ extension NodeClient {
             switch source {
             case .request(let body): APICall("POST", "/v1/sql", json: body)
             case .statement(let name, let values):
-                APICall(path: Self.path(ofStatement: name, values))
+                APICall(path: Path.path(ofStatement: name, values))
             }
         call.headers.append(("Accept", escapingFormulas ? "text/csv" : "text/csv; escape=none"))
         let warnings = try await connection.download(call, receive: receive).header("Mesh-Warnings")
@@ -40,6 +40,6 @@ extension NodeClient {
 
     /// The definition of one index, with warnings about the values that the server holds.
     public func index(of namespace: String) async throws -> IndexView {
-        try await get("/v1/indexes/\(Self.escape(namespace))")
+        try await get("/v1/indexes/\(Path.escape(namespace))")
     }
 }

@@ -69,7 +69,7 @@ public struct NodeClient: Sendable {
     ///
     /// - Parameter site: limits the list to one site; nil for all.
     public func peers(site: String? = nil) async throws -> PeersView {
-        try await get("/v1/peers" + Self.site(site))
+        try await get("/v1/peers" + Path.site(site))
     }
 
     /// Every site of the mesh, those with health issues first.
@@ -94,7 +94,7 @@ public struct NodeClient: Sendable {
 
     /// The digests of all scopes, or of one.
     public func digest(_ scope: String? = nil) async throws -> DigestsView {
-        try await get(scope.map { "/v1/digest/\(Self.escape($0))" } ?? "/v1/digest")
+        try await get(scope.map { "/v1/digest/\(Path.escape($0))" } ?? "/v1/digest")
     }
 
     /// The state of peer discovery. Needs the admin socket.
@@ -102,7 +102,7 @@ public struct NodeClient: Sendable {
 
     /// The first reason why a node, scope or address is not in sync. Needs the admin socket.
     public func why(_ subject: String) async throws -> WhyView {
-        try await get("/v1/why/\(Self.escape(subject))")
+        try await get("/v1/why/\(Path.escape(subject))")
     }
 
     /// Runs a diagnostic request on another server. The connected node must be central.
@@ -114,8 +114,8 @@ public struct NodeClient: Sendable {
     public func ask<Answer: Decodable>(
         _ server: String, _ topic: String, subject: String? = nil
     ) async throws -> Answer {
-        let about = subject.map { "&subject=\(Self.escape($0))" } ?? ""
-        let path = "/v1/ask/\(Self.escape(server))?question=\(topic)\(about)"
+        let about = subject.map { "&subject=\(Path.escape($0))" } ?? ""
+        let path = "/v1/ask/\(Path.escape(server))?question=\(topic)\(about)"
         return try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
     }
 
@@ -135,32 +135,28 @@ public struct NodeClient: Sendable {
 
     /// The scopes in which a namespace has records, in all partitions.
     public func scopes(of namespace: String) async throws -> ScopesView {
-        try await get("/v1/scopes/\(Self.escape(namespace))")
+        try await get("/v1/scopes/\(Path.escape(namespace))")
     }
 
     /// Submits a signed namespace policy. The node must be central.
     public func define(_ namespace: String, _ document: [UInt8]) async throws -> NamespaceView {
-        try await send("PUT", "/v1/namespaces/\(Self.escape(namespace))", body: document)
-    }
-
-    static func site(_ site: String?) -> String {
-        site.map { "?site=\(escape($0))" } ?? ""
+        try await send("PUT", "/v1/namespaces/\(Path.escape(namespace))", body: document)
     }
 
     /// The access tokens of a site, by default the node's own.
     public func tokens(site: String? = nil) async throws -> TokensView {
-        try await get("/v1/tokens" + Self.site(site))
+        try await get("/v1/tokens" + Path.site(site))
     }
 
     /// Creates a token. Only this response contains its secret.
     public func makeToken(_ token: TokenView, site: String? = nil) async throws -> TokenView {
         let body = Array(try MeshJSON.encode(token))
-        return try await send("POST", "/v1/tokens" + Self.site(site), body: body)
+        return try await send("POST", "/v1/tokens" + Path.site(site), body: body)
     }
 
     /// Revokes a token on all servers of the site.
     public func revokeToken(_ name: String, site: String? = nil) async throws {
-        let path = "/v1/tokens/\(Self.escape(name))" + Self.site(site)
+        let path = "/v1/tokens/\(Path.escape(name))" + Path.site(site)
         _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
@@ -208,7 +204,7 @@ public struct NodeClient: Sendable {
         path += (path.contains("?") ? "&" : "?") + "siblings=all"
         var all: RecordsView = try await get(path)
         while let next = all.next {
-            let page: RecordsView = try await get(path + "&after=\(Self.escape(next))")
+            let page: RecordsView = try await get(path + "&after=\(Path.escape(next))")
             all.records += page.records
             all.next = page.next
         }
@@ -230,10 +226,10 @@ public struct NodeClient: Sendable {
         site: String? = nil, values: Bool
     ) async throws -> RecordsView {
         var path =
-            "/v1/records/\(Self.escape(namespace))?limit=\(limit)&prefix=\(Self.escape(prefix))"
+            "/v1/records/\(Path.escape(namespace))?limit=\(limit)&prefix=\(Path.escape(prefix))"
         if !values { path += "&values=false" }
-        if let after { path += "&after=\(Self.escape(after))" }
-        if let site { path += "&site=\(Self.escape(site))" }
+        if let after { path += "&after=\(Path.escape(after))" }
+        if let site { path += "&site=\(Path.escape(site))" }
         return try await get(path)
     }
 
@@ -245,14 +241,14 @@ public struct NodeClient: Sendable {
     public func find(
         _ namespace: String, _ parameters: [(String, String)]
     ) async throws -> [UInt8] {
-        let all = parameters.map { "\(Self.escape($0))=\(Self.escape($1))" }.joined(separator: "&")
-        let path = "/v1/records/\(Self.escape(namespace))?\(all)"
+        let all = parameters.map { "\(Path.escape($0))=\(Path.escape($1))" }.joined(separator: "&")
+        let path = "/v1/records/\(Path.escape(namespace))?\(all)"
         return try await connection.perform(APICall(path: path)).body
     }
 
     /// Runs a query that is given as JSON, and returns the raw JSON result.
     public func query(_ namespace: String, _ request: [UInt8]) async throws -> [UInt8] {
-        let call = APICall("POST", "/v1/query/\(Self.escape(namespace))", json: request)
+        let call = APICall("POST", "/v1/query/\(Path.escape(namespace))", json: request)
         return try await connection.perform(call).body
     }
 
@@ -261,8 +257,8 @@ public struct NodeClient: Sendable {
     /// - Parameter request: `{"sql":"SELECT …","params":[…]}`.
     public func sql(_ request: [UInt8], asCSV: Bool = false) async throws -> [UInt8] {
         let type: String = asCSV ? "text/csv" : "application/json"
-        return try await connection.perform(APICall("POST", "/v1/sql", json: request, accept: type))
-            .body
+        let call = APICall("POST", "/v1/sql", json: request, accept: type)
+        return try await connection.perform(call).body
     }
 
     /// The definitions of all indexes.
@@ -279,13 +275,13 @@ public struct NodeClient: Sendable {
         let body = Definition(
             fields: index.fields, text: index.text, parts: index.parts, locale: index.locale)
         return try await send(
-            "PUT", "/v1/indexes/\(Self.escape(index.namespace))",
+            "PUT", "/v1/indexes/\(Path.escape(index.namespace))",
             body: Array(try MeshJSON.encode(body)))
     }
 
     /// Removes a namespace's index.
     public func removeIndex(of namespace: String) async throws {
-        let path = "/v1/indexes/\(Self.escape(namespace))"
+        let path = "/v1/indexes/\(Path.escape(namespace))"
         _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
@@ -298,8 +294,8 @@ public struct NodeClient: Sendable {
         since cursor: String? = nil, namespace: String? = nil, follow: Bool = true
     ) async throws -> FeedLines {
         var path = "/v1/changes?follow=\(follow)"
-        if let cursor { path += "&since=\(Self.escape(cursor))" }
-        if let namespace { path += "&namespace=\(Self.escape(namespace))" }
+        if let cursor { path += "&since=\(Path.escape(cursor))" }
+        if let namespace { path += "&namespace=\(Path.escape(namespace))" }
         return FeedLines(lines: try await lines(path))
     }
 
@@ -309,14 +305,14 @@ public struct NodeClient: Sendable {
     ) async throws -> ConflictsView {
         let parameters = [("namespace", namespace), ("site", site), ("after", after)]
         let query = parameters.compactMap { name, value in
-            value.map { "\(name)=\(Self.escape($0))" }
+            value.map { "\(name)=\(Path.escape($0))" }
         }
         return try await get("/v1/conflicts?" + query.joined(separator: "&"))
     }
 
     /// Exports a namespace with its signatures, as lines of JSON.
     public func signedExport(_ namespace: String) async throws -> ResponseLines {
-        try await lines("/v1/export/\(Self.escape(namespace))")
+        try await lines("/v1/export/\(Path.escape(namespace))")
     }
 
     /// The same, for what one partition of the centre holds.
@@ -337,9 +333,7 @@ public struct NodeClient: Sendable {
         try Self.decode(try await connection.perform(APICall(path: path)))
     }
 
-    func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws
-        -> T
-    {
+    func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws -> T {
         try Self.decode(try await connection.perform(APICall(method, path, json: body)))
     }
 
@@ -347,9 +341,5 @@ public struct NodeClient: Sendable {
         do { return try MeshJSON.decode(T.self, from: Data(response.body)) } catch {
             throw ClientError.unexpected("cannot decode the response: \(error)")
         }
-    }
-
-    static func escape(_ text: some StringProtocol) -> String {
-        PercentEncoding.encode(String(text))
     }
 }

@@ -11,7 +11,7 @@ extension NodeClient {
     public func latestRelease(_ channel: String) async throws -> [UInt8]? {
         do {
             return try await connection.perform(
-                APICall(path: "/v1/content/latest/\(Self.escape(channel))")
+                APICall(path: "/v1/content/latest/\(Path.escape(channel))")
             ).body
         } catch let problem as Problem where problem.status == 404 {
             return nil
@@ -21,7 +21,7 @@ extension NodeClient {
     /// The signed document of a release; nil if the node does not have it.
     public func release(_ number: String, of channel: String) async throws -> [UInt8]? {
         do {
-            let path = "/v1/content/releases/\(Self.escape(channel))/\(Self.escape(number))"
+            let path = "/v1/content/releases/\(Path.escape(channel))/\(Path.escape(number))"
             return try await connection.perform(APICall(path: path)).body
         } catch let problem as Problem where problem.status == 404 {
             return nil
@@ -67,19 +67,19 @@ extension NodeClient {
 
     /// Restores the previous release with a rollback signed in advance. Needs the admin socket.
     public func rollBack(_ channel: String) async throws -> PublishedView {
-        try await post("/v1/content/rollback/\(Self.escape(channel))", [])
+        try await post("/v1/content/rollback/\(Path.escape(channel))", [])
     }
 
     /// Checks the files that the node serves in a channel for corruption. Needs the admin socket.
     public func verifyContent(_ channel: String) async throws -> VerifyView {
-        try await post("/v1/content/verify/\(Self.escape(channel))", [])
+        try await post("/v1/content/verify/\(Path.escape(channel))", [])
     }
 
     /// Removes a channel's old releases from disk. Needs the admin socket or `_operator:w`.
     ///
     /// - Parameter dryRun: whether only to list them.
     public func pruneContent(_ channel: String, dryRun: Bool = false) async throws -> PruneView {
-        try await post("/v1/content/prune/\(Self.escape(channel))?dry_run=\(dryRun)", [])
+        try await post("/v1/content/prune/\(Path.escape(channel))?dry_run=\(dryRun)", [])
     }
 
     private func octets(_ path: String, _ body: [UInt8]) -> APICall {

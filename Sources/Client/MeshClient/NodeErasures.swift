@@ -25,7 +25,7 @@ extension NodeClient {
 
     /// One erasure, with the state of each server.
     public func erasure(_ id: String) async throws -> ErasureView {
-        try await get("/v1/erasures/\(Self.escape(id))")
+        try await get("/v1/erasures/\(Path.escape(id))")
     }
 
     private func post<T: Decodable>(_ path: String, _ body: [UInt8], as type: String) async throws

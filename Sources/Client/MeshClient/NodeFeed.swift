@@ -13,23 +13,16 @@ extension NodeClient {
     ///
     /// The server sends no faster than the pages are consumed.
     public func feed(_ request: FeedRequest) async throws -> FeedPages {
-        let call = try Self.call("/v1/changes", request, accepting: "application/x-ndjson")
+        let body = Array(try JSONEncoder().encode(request))
+        let call = APICall("POST", "/v1/changes", json: body, accept: "application/x-ndjson")
         return FeedPages(lines: ResponseLines(parts: try await connection.parts(call)))
     }
 
     /// Measures what `feed` would send before it has caught up.
     public func backlog(_ request: FeedRequest) async throws -> FeedBacklog {
-        let call = try Self.call("/v1/changes/backlog", request, accepting: "application/json")
+        let body = Array(try JSONEncoder().encode(request))
+        let call = APICall("POST", "/v1/changes/backlog", json: body, accept: "application/json")
         return try Self.decode(try await connection.perform(call))
-    }
-
-    private static func call(
-        _ path: String, _ request: FeedRequest, accepting type: String
-    ) throws -> APICall {
-        APICall(
-            method: "POST", path: path,
-            headers: [("Content-Type", "application/json"), ("Accept", type)],
-            body: Array(try JSONEncoder().encode(request)))
     }
 }
 

@@ -13,14 +13,9 @@ extension NodeClient {
     public func run(
         statement name: String, _ values: [(String, String)], asCSV: Bool = false
     ) async throws -> [UInt8] {
-        let path = Self.path(ofStatement: name, values)
+        let path = Path.path(ofStatement: name, values)
         let type = asCSV ? "text/csv" : "application/json"
         return try await connection.perform(APICall(path: path, headers: [("Accept", type)])).body
-    }
-
-    static func path(ofStatement name: String, _ values: [(String, String)]) -> String {
-        let all = values.map { "\(escape($0))=\(escape($1))" }.joined(separator: "&")
-        return "/v1/statements/\(escape(name))" + (all.isEmpty ? "" : "?\(all)")
     }
 
     /// Saves a statement. The node must be central.
@@ -30,27 +25,27 @@ extension NodeClient {
             let parameters: [String]
         }
         let body = Definition(sql: statement.sql, parameters: statement.parameters)
-        try await put("/v1/statements/\(Self.escape(statement.name))", try MeshJSON.encode(body))
+        try await put("/v1/statements/\(Path.escape(statement.name))", try MeshJSON.encode(body))
     }
 
     /// Removes a saved statement.
     public func remove(statement name: String) async throws {
-        try await delete("/v1/statements/\(Self.escape(name))")
+        try await delete("/v1/statements/\(Path.escape(name))")
     }
 
     /// The JSON Schema that a namespace's values must match.
     public func schema(of namespace: String) async throws -> [UInt8] {
-        try await connection.perform(APICall(path: "/v1/schemas/\(Self.escape(namespace))")).body
+        try await connection.perform(APICall(path: "/v1/schemas/\(Path.escape(namespace))")).body
     }
 
     /// Sets a namespace's JSON Schema. The node must be central.
     public func define(schema: [UInt8], of namespace: String) async throws {
-        try await put("/v1/schemas/\(Self.escape(namespace))", schema)
+        try await put("/v1/schemas/\(Path.escape(namespace))", schema)
     }
 
     /// Removes a namespace's schema.
     public func removeSchema(of namespace: String) async throws {
-        try await delete("/v1/schemas/\(Self.escape(namespace))")
+        try await delete("/v1/schemas/\(Path.escape(namespace))")
     }
 
     private func put(_ path: String, _ body: some Sequence<UInt8>) async throws {

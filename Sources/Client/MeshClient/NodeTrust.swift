@@ -9,7 +9,7 @@ extension NodeClient {
 
     /// The certificates of a server, the newest first, as the node has them.
     public func certificates(_ subject: String) async throws -> CertificatesView {
-        try await get("/v1/certificates/\(Self.escape(subject))")
+        try await get("/v1/certificates/\(Path.escape(subject))")
     }
 
     /// Every certificate that the node has.
@@ -24,7 +24,7 @@ extension NodeClient {
         _ subject: String, since: UInt64? = nil
     ) async throws -> RevocationPlanView {
         let query = since.map { "?since=\($0)" } ?? ""
-        return try await get("/v1/revocations/\(Self.escape(subject))\(query)")
+        return try await get("/v1/revocations/\(Path.escape(subject))\(query)")
     }
 
     /// Submits a signed revocation.
@@ -44,8 +44,8 @@ extension NodeClient {
     ///
     /// - Parameter host: the address from which it connects; required if there are several.
     public func unlock(_ subject: String, from host: String? = nil) async throws -> UnlockView {
-        let query = host.map { "?from=\(Self.escape($0))" } ?? ""
-        let call = APICall(method: "POST", path: "/v1/unlock/\(Self.escape(subject))\(query)")
+        let query = host.map { "?from=\(Path.escape($0))" } ?? ""
+        let call = APICall(method: "POST", path: "/v1/unlock/\(Path.escape(subject))\(query)")
         return try Self.decode(try await connection.perform(call))
     }
 

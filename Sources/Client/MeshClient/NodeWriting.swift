@@ -130,7 +130,7 @@ extension NodeClient {
     /// Writes a batch atomically. Conditions belong to its writes, not to `options`.
     public func batch(_ batch: BatchRequest, options: WriteOptions) async throws -> WriteView {
         try await write(
-            "POST", "/v1/batch" + (options.site.map { "?site=\(Self.escape($0))" } ?? ""),
+            "POST", "/v1/batch" + Path.site(options.site),
             body: Array(try MeshJSON.encode(batch)), type: "application/json", options: options)
     }
 
@@ -162,7 +162,7 @@ extension APICall {
             ("series", options.series),
         ]
         for case (let name, let value?) in parameters {
-            path += (path.contains("?") ? "&" : "?") + "\(name)=\(NodeClient.escape(value))"
+            path += (path.contains("?") ? "&" : "?") + "\(name)=\(Path.escape(value))"
         }
         wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
         isRetry = options.isRetry

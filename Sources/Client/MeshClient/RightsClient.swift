@@ -14,16 +14,16 @@ public struct RightsClient: Sendable {
 
     /// The same for any site that is online, if the connected server is central.
     public func site(named name: String) async throws -> SiteRightsView {
-        try await node.get("/v1/rights?site=\(NodeClient.escape(name))")
+        try await node.get("/v1/rights?site=\(Path.escape(name))")
     }
 
     /// Who may subtract how much of one counter.
     public func holders(
         of key: String, in namespace: String, site: String? = nil
     ) async throws -> CounterRightsView {
-        let query: String = site.map { "?site=\(NodeClient.escape($0))" } ?? ""
+        let query: String = Path.site(site)
         return try await node.get(
-            "/v1/rights/\(NodeClient.escape(namespace))/\(NodeClient.escape(key))\(query)")
+            "/v1/rights/\(Path.escape(namespace))/\(Path.escape(key))\(query)")
     }
 
     /// Lets the connected server sell with a floor although no peer has confirmed its counters.
@@ -38,7 +38,7 @@ public struct RightsClient: Sendable {
     ///
     /// Stock is sold twice if that server is running, or made sales that no neighbour has.
     public func release(_ server: String) async throws -> SiteRightsView {
-        let call = APICall(method: "POST", path: "/v1/rights-releases/\(NodeClient.escape(server))")
+        let call = APICall(method: "POST", path: "/v1/rights-releases/\(Path.escape(server))")
         return try NodeClient.decode(try await node.connection.perform(call))
     }
 }

@@ -19,11 +19,11 @@ package struct SessionClient: Sendable {
     }
 
     package func list(site: String?) async throws -> SessionsView {
-        try await node.get("/v1/pairings" + NodeClient.site(site))
+        try await node.get("/v1/pairings" + Path.site(site))
     }
 
     package func revoke(_ name: String, site: String?) async throws {
-        let path: String = "/v1/pairings/\(NodeClient.escape(name))" + NodeClient.site(site)
+        let path: String = "/v1/pairings/\(Path.escape(name))" + Path.site(site)
         _ = try await node.connection.perform(APICall(method: "DELETE", path: path))
     }
 }

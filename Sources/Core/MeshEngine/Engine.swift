@@ -113,8 +113,7 @@ package struct Engine {
         case .networkChanged: networkChanged(now)
 
         case .committed(let messages): for message in messages { committed(message, now) }
-        case .ingested(let id, let request, let outcome):
-            ingested(request, outcome, on: id, now: now)
+        case .ingested(let id, let request, let result): ingested(request, result, on: id, now: now)
         case .compared(let id, let session, let result): compared(session, result, on: id, now: now)
         case .chunk(let id, let chunk, let rest):
             if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
@@ -682,13 +681,9 @@ extension Engine {
     }
 
     /// The node that has taken over a certificate's name with a later ticket, if any has.
-    package func successor(of certificate: Certificate) -> NodeID? {
-        roster.names.successor(of: certificate)
-    }
+    package func successor(of old: Certificate) -> NodeID? { roster.names.successor(of: old) }
 
-    package func unapprovedServers(_ now: Instant) -> [UnapprovedServer] {
-        enrolment.approvals.waiting(now)
-    }
+    package var approvals: ApprovalQueue { enrolment.approvals }
 
     /// The servers that want a key which only an operator may release.
     package func lockedServers(_ now: Instant) -> [LockedServer] { escrow.lockedServers(now: now) }

@@ -74,8 +74,8 @@ package final class DiskContentStore: ContentStore {
         report: @escaping (String, any Error) -> Void
     ) throws(StoreError) {
         (self.root, self.reserve, folders) = (root, reserve, ContentFolders(report: report))
-        try Self.makeFolder(root)
-        try Self.makeFolder("\(root)/.manifests")
+        try TreeFile.makeFolder(root)
+        try TreeFile.makeFolder("\(root)/.manifests")
         for channel in folders.names(in: root) where Name.isValid(channel) {
             for name in folders.names(in: "\(root)/\(channel)/trees") where !name.hasSuffix(".part")
             {
@@ -83,14 +83,6 @@ package final class DiskContentStore: ContentStore {
                 load(manifest, channel)
             }
         }
-    }
-
-    static func makeFolder(_ path: String) throws(StoreError) {
-        do {
-            try FileManager.default.createDirectory(
-                atPath: path, withIntermediateDirectories: true,
-                attributes: [.posixPermissions: 0o755])
-        } catch { throw .unusable("cannot create \(path): \(causeOfFileError(error))") }
     }
 
     func load(_ manifest: Digest, _ channel: String) {
@@ -180,7 +172,7 @@ package final class DiskContentStore: ContentStore {
 
     static func readChunk(at path: String, offset: UInt64, chunk: Manifest.Chunk) -> ChunkRead {
         errno = 0
-        guard let bytes = Self.readBytes(path, offset, count: Int(chunk.byteCount)) else {
+        guard let bytes = TreeFile.readBytes(path, offset, count: Int(chunk.byteCount)) else {
             return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .unavailable : .damaged
         }
         return Manifest.id(of: bytes) == chunk.id ? .intact(bytes) : .damaged
@@ -193,9 +185,9 @@ package final class DiskContentStore: ContentStore {
             let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
             if tree.isComplete, access(path, F_OK) != 0 {
                 let size = tree.layout.manifest.files[position.file].byteCount
-                guard Self.makeFile(path, size) else { return false }
+                guard TreeFile.makeFile(path, size) else { return false }
             }
-            guard Self.writeBytes(bytes, path, offset: position.offset) else { return false }
+            guard TreeFile.writeBytes(bytes, path, offset: position.offset) else { return false }
         }
         if tree.isComplete {
             tree.damaged.remove(chunkIndex)
@@ -203,71 +195,5 @@ package final class DiskContentStore: ContentStore {
             tree.isStored[chunkIndex] = true
         }
         return true
-    }
-
-    static func readBytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
-        let file = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var done = 0
-        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
-            while done < count, let base = buffer.baseAddress {
-                let read = pread(file, base + done, count - done, off_t(offset) + off_t(done))
-                guard read > 0 else { break }
-                done += read
-            }
-            filled = done
-        }
-        return done == count ? bytes : nil
-    }
-
-    static func isRegular(_ path: String, size: UInt64) -> Bool {
-        var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-            && UInt64(clamping: status.st_size) == size
-    }
-
-    /// Leaves a correct mode alone, because `chmod` would invalidate the file's `FileStamp`.
-    static func restoreMode(of file: Manifest.File, at path: String) {
-        let mode: mode_t = file.isExecutable ? 0o555 : 0o444
-        var status = stat()
-        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-            status.st_mode & 0o7777 != mode
-        {
-            chmod(path, mode)
-        }
-    }
-
-    /// Creates a file if necessary, makes it writable and sets its size.
-    static func makeFile(_ path: String, _ size: UInt64) -> Bool {
-        // Without the folder, `open` fails below.
-        try? makeFolder(DataDirectory.folder(of: path))
-        chmod(path, 0o644)
-        let file = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o644)
-        guard file >= 0 else { return false }
-        defer { close(file) }
-        // Web servers must be able to read the file, whatever this process's umask.
-        fchmod(file, 0o644)
-        return ftruncate(file, off_t(size)) == 0
-    }
-
-    static func writeBytes(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
-        // The files of a complete tree are read-only, so a repair must first make them writable.
-        var file = open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-        if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {
-            file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
-        }
-        guard file >= 0 else { return false }
-        defer { close(file) }
-        var done = 0
-        return bytes.withUnsafeBytes { buffer in
-            while done < bytes.count, let base = buffer.baseAddress {
-                let count = pwrite(
-                    file, base + done, bytes.count - done, off_t(offset) + off_t(done))
-                guard count > 0 else { return false }
-                done += count
-            }
-            return true
-        }
     }
 }

@@ -35,8 +35,8 @@ extension DiskContentStore {
                 "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
             )
         }
-        try Self.makeFolder(tree.path)
-        try Self.makeFolder("\(root)/\(channel)/releases")
+        try TreeFile.makeFolder(tree.path)
+        try TreeFile.makeFolder("\(root)/\(channel)/releases")
         try save(manifest, bytes)
         // A chunk counts as stored unless `prepareFile` finds it missing at some position.
         tree.isStored = Array(repeating: true, count: layout.chunks.count)
@@ -55,7 +55,7 @@ extension DiskContentStore {
     }
 
     private func save(_ manifest: Digest, _ bytes: [UInt8]) throws(StoreError) {
-        try Self.makeFolder("\(root)/.manifests")
+        try TreeFile.makeFolder("\(root)/.manifests")
         do {
             try DataDirectory.write(bytes, to: "\(root)/.manifests/\(manifest)", mode: 0o644)
         } catch { throw StoreError(error) }
@@ -64,21 +64,21 @@ extension DiskContentStore {
     private func prepareFile(_ file: Manifest.File, _ fileIndex: Int, tree: Tree) throws(StoreError)
     {
         let path = "\(tree.path)/\(file.path)"
-        try Self.makeFolder(DataDirectory.folder(of: path))
+        try TreeFile.makeFolder(DataDirectory.folder(of: path))
         if let duplicate = filesByHash[Self.contentHash(of: file)], isIntact(file, at: duplicate) {
             unlink(path)
             if Glibc.link(duplicate, path) == 0 { return }
         }
         var status = stat()
         let isNew = lstat(path, &status) != 0 || status.st_blocks == 0
-        guard Self.makeFile(path, file.byteCount) else {
+        guard TreeFile.makeFile(path, file.byteCount) else {
             throw .unusable("\(path) cannot be written: \(String(cString: strerror(errno)))")
         }
         var offset: UInt64 = 0
         for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[fileIndex]) {
             defer { offset += UInt64(chunk.byteCount) }
             // Keep what an interrupted download wrote, if it matches the hash.
-            if !isNew, let bytes = Self.readBytes(path, offset, count: Int(chunk.byteCount)),
+            if !isNew, let bytes = TreeFile.readBytes(path, offset, count: Int(chunk.byteCount)),
                 Manifest.id(of: bytes) == chunk.id
             {
                 continue
@@ -86,7 +86,7 @@ extension DiskContentStore {
             if let known = chunksByHash[chunk.id],
                 let bytes = read(known.tree, Int(known.chunkIndex))
             {
-                guard Self.writeBytes(bytes, path, offset: offset) else {
+                guard TreeFile.writeBytes(bytes, path, offset: offset) else {
                     throw .unusable("\(path) cannot be written")
                 }
             } else {
@@ -97,10 +97,10 @@ extension DiskContentStore {
 
     private func isIntact(_ file: Manifest.File, at path: String) -> Bool {
         var offset: UInt64 = 0
-        guard Self.isRegular(path, size: file.byteCount) else { return false }
+        guard TreeFile.isRegular(path, size: file.byteCount) else { return false }
         return file.chunks.allSatisfy { chunk in
             defer { offset += UInt64(chunk.byteCount) }
-            return Self.readBytes(path, offset, count: Int(chunk.byteCount))
+            return TreeFile.readBytes(path, offset, count: Int(chunk.byteCount))
                 .map { Manifest.id(of: $0) == chunk.id } ?? false
         }
     }
@@ -124,7 +124,7 @@ extension DiskContentStore {
 
     private func restoreModes(_ tree: Tree) {
         for file in tree.layout.manifest.files {
-            Self.restoreMode(of: file, at: "\(tree.path)/\(file.path)")
+            TreeFile.restoreMode(of: file, at: "\(tree.path)/\(file.path)")
         }
     }
 

@@ -54,7 +54,7 @@ package struct TreeRepair {
             }
         }
         for index in found {
-            DiskContentStore.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
+            TreeFile.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
         }
         return found.count
     }
@@ -89,7 +89,7 @@ package struct TreeRepair {
     }
 
     private func hasExpectedMetadata(_ index: Int) -> Bool {
-        DiskContentStore.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
+        TreeFile.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
     }
 
     /// Restores a file's type, size and mode, and marks its damaged chunks.
@@ -104,9 +104,9 @@ package struct TreeRepair {
         // A missing or short file grows as its chunks arrive, so it is not filled with zeros now.
         let isLong = lstat(path, &status) == 0 && status.st_size > file.byteCount
         if isLong || (file.chunks.isEmpty && !hasExpectedMetadata(index)) {
-            guard DiskContentStore.makeFile(path, file.byteCount) else { return false }
+            guard TreeFile.makeFile(path, file.byteCount) else { return false }
         }
-        DiskContentStore.restoreMode(of: file, at: path)
+        TreeFile.restoreMode(of: file, at: path)
         var offset: UInt64 = 0
         for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[index]) {
             switch DiskContentStore.readChunk(at: path, offset: offset, chunk: chunk) {

@@ -35,7 +35,7 @@ import Testing
         #expect(looksUpCertificates(effects, unapproved.node))
         #expect(harness.engine.peers.isEmpty)
         #expect(harness.engine.membership.member(unapproved.node) == nil)
-        #expect(harness.engine.unapprovedServers(harness.now).map(\.certificate) == [unapproved])
+        #expect(harness.engine.approvals.waiting(harness.now).map(\.certificate) == [unapproved])
         let afterLookup = harness.step(.certificatesFound(id, []))
         #expect(afterLookup.closed == [id])
         #expect(afterLookup.sent.isEmpty)
@@ -59,7 +59,7 @@ import Testing
         let (_, up) = harness.link(approved, dialled: false)
         #expect(up.closed.isEmpty)
         #expect(harness.engine.membership.member(unapproved.node)?.state == .alive)
-        #expect(harness.engine.unapprovedServers(harness.now).isEmpty)
+        #expect(harness.engine.approvals.waiting(harness.now).isEmpty)
     }
 
     @Test func `sends nothing, and accepts only its approval or a revocation`() {
@@ -109,14 +109,14 @@ import Testing
                 mesh.identity("till", serial: unapproved.ticket.serial, needsApproval: true)
                     .certificate)
         }
-        #expect(harness.engine.unapprovedServers(harness.now).count == ApprovalQueue.perTicketMax)
+        #expect(harness.engine.approvals.waiting(harness.now).count == ApprovalQueue.perTicketMax)
         #expect(
             harness.engine.counters[.waitingOverLimit] == 20 - UInt64(ApprovalQueue.perTicketMax))
         let other = mesh.identity("kiosk", needsApproval: true).certificate
         connect(other)
-        #expect(harness.engine.unapprovedServers(harness.now).contains { $0.certificate == other })
+        #expect(harness.engine.approvals.waiting(harness.now).contains { $0.certificate == other })
         _ = harness.wait(601)
-        #expect(harness.engine.unapprovedServers(harness.now).isEmpty)
+        #expect(harness.engine.approvals.waiting(harness.now).isEmpty)
     }
 
     @Test func `is rejected once its ticket is revoked`() {
@@ -128,7 +128,7 @@ import Testing
         let (id, effects) = harness.link(unapproved, dialled: false)
         #expect(effects.sent.map(\.message) == [.revocation(document.encoded)])
         #expect(effects.closed == [id])
-        #expect(harness.engine.unapprovedServers(harness.now).isEmpty)
+        #expect(harness.engine.approvals.waiting(harness.now).isEmpty)
     }
 }
 

@@ -178,7 +178,7 @@ extension Store {
         if isRevoked {
             try await revoke(
                 node,
-                cutoffs: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut))
+                cutoffs: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cutoff))
         }
         let late = try await join("late")
         #expect(try await late.reconcile(with: absent) != nil)
@@ -221,7 +221,7 @@ extension Store {
         _ = try await late.receive(summaryWriter.run([summary(generations[1])]))
         let cutoffs = try late.writer.revocations.planCutoffs(
             of: identity.certificate.node, before: nil)
-        #expect(cutoffs.map(\.cut.generation) == [generations[1]])
+        #expect(cutoffs.map(\.cutoff.generation) == [generations[1]])
     }
 
     @Test func `rewrites the loser of a fork although it no longer has that log`() async throws {

@@ -152,7 +152,7 @@ private struct Fleet {
         let receipt = try await fleet.shop.put(carts, "k", "x")
         let honest = try fleet.shop.writer.revocations.planCutoffs(
             of: fleet.centre.reader.author.node, before: nil
-        ).map(\.cut)
+        ).map(\.cutoff)
         try await fleet.forge([receipt.dot!], in: carts)
         try await fleet.sync(fleet.shop)
         try fleet.purge(fleet.shop)

@@ -200,11 +200,13 @@ private let namespaces: [String: NamespacePolicy] = [
         let node = thief.reader.identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cutoffs: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
-                .filter {
-                    $0.through > 3
-                }
-                .map { .init(scope: $0.scope, generation: $0.generation, through: $0.through / 2) },
+            cutoffs: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(
+                \.cutoff
+            )
+            .filter {
+                $0.through > 3
+            }
+            .map { .init(scope: $0.scope, generation: $0.generation, through: $0.through / 2) },
             key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             stores[Int(seed % 2)].writer.revocations.add(document) { continuation.resume(with: $0) }

@@ -61,7 +61,7 @@ extension Store {
             of: writer.author.node, created: 1, reason: "",
             cutoffs: try witness.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
                 .map(
-                    \.cut),
+                    \.cutoff),
             key: mesh.revoke, mesh: mesh.root.meshID)
         return Theft(writer: writer, honest: honest, document: document)
     }
@@ -133,7 +133,7 @@ extension Store {
         }
         #expect(try await peer.reconcile(with: server) != nil)
         let node = identity.certificate.node
-        let cuts = try server.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut)
+        let cuts = try server.writer.revocations.planCutoffs(of: node, before: nil).map(\.cutoff)
         let parts = Revocation.parts(of: cuts, reason: "", countMax: 2).map { share in
             Revocation(
                 of: node, created: 1, reason: "", span: share.span, cutoffs: share.cutoffs,
@@ -171,10 +171,12 @@ extension Store {
         let node = identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cutoffs: try server.writer.revocations.planCutoffs(of: node, before: since).map(\.cut)
-                .filter {
-                    $0.through > 0
-                },
+            cutoffs: try server.writer.revocations.planCutoffs(of: node, before: since).map(
+                \.cutoff
+            )
+            .filter {
+                $0.through > 0
+            },
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await server.addRevocation(document)
         #expect(try server.values(prices, "tea") == ["honest"])
@@ -209,7 +211,7 @@ extension Store {
                     of: writer.author.node, before: nil
                 )
                 .map(
-                    \.cut),
+                    \.cutoff),
                 key: mesh.revoke, mesh: mesh.root.meshID)
         }
         for document in documents { try await server.addRevocation(document) }
@@ -243,7 +245,7 @@ extension Store {
             of: writer.author.node, created: 1, reason: "",
             cutoffs: try server.writer.revocations.planCutoffs(of: writer.author.node, before: nil)
                 .map(
-                    \.cut),
+                    \.cutoff),
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await server.addRevocation(document)
         let newcomer = try await store("b")

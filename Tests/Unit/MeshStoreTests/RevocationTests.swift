@@ -39,7 +39,8 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         let node = store.reader.identity.certificate.node
         return Revocation(
             of: node, created: 1_700_000_000_000, reason: reason,
-            cutoffs: try witness.writer.revocations.planCutoffs(of: node, before: nil).map(\.cut),
+            cutoffs: try witness.writer.revocations.planCutoffs(of: node, before: nil).map(
+                \.cutoff),
             key: mesh.revoke,
             mesh: mesh.root.meshID)
     }
@@ -150,9 +151,9 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             try server.writer.revocations.planCutoffs(
                 of: thief.reader.identity.certificate.node, before: nil
             ).first)
-        #expect(known.cut.through == 4)
+        #expect(known.cutoff.through == 4)
         let within = Revocation.Cutoff(
-            scope: prices, generation: known.cut.generation, through: 3)
+            scope: prices, generation: known.cutoff.generation, through: 3)
         let document = Revocation(
             of: thief.reader.identity.certificate.node, created: 1, reason: "", cutoffs: [within],
             key: mesh.revoke, mesh: mesh.root.meshID)
@@ -178,7 +179,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         }
         let node = identity.certificate.node
         let through = { (since: UInt64?) in
-            try till.writer.revocations.planCutoffs(of: node, before: since).map(\.cut.through)
+            try till.writer.revocations.planCutoffs(of: node, before: since).map(\.cutoff.through)
         }
         #expect(try through(nil) == [3])
         #expect(try through(times[1]) == [1])

@@ -22,7 +22,7 @@ struct DeadLetterStore: Sendable {
         var (letters, invalid) = ([DeadLetter](), [String]())
         for record in try await list(keys.deadLetters) {
             if let letter = try? MeshJSON.decode(DeadLetter.self, from: record.body),
-                record.key == keys.deadLetters + letter.id,
+                record.key == "\(keys.deadLetters)\(letter.id)",
                 (0...DeadLetterIndex.partsMax).contains(letter.parts)
             {
                 letters.append(letter)
@@ -63,19 +63,22 @@ struct DeadLetterStore: Sendable {
         async throws
     {
         var writes: [BatchWrite] = zip(partKeys(of: letter), parts).map { .put($0, $1) }
-        writes.append(try .put(keys.deadLetters + letter.id, json: letter))
+        writes.append(try .put("\(keys.deadLetters)\(letter.id)", json: letter))
         if let old { writes += partKeys(of: old).dropFirst(parts.count).map(BatchWrite.delete) }
         try await mesh.write(writes, ack: ack)
     }
 
     func update(_ letters: [DeadLetter]) async throws {
-        try await mesh.write(letters.map { try .put(keys.deadLetters + $0.id, json: $0) }, ack: ack)
+        try await mesh.write(
+            letters.map { try .put("\(keys.deadLetters)\($0.id)", json: $0) }, ack: ack)
     }
 
     /// Deletes the metadata last, so that a crash leaves no orphaned payload.
     func remove(_ letter: DeadLetter) async throws {
         try await delete(
-            partKeys(of: letter) + [keys.requests + letter.id, keys.deadLetters + letter.id])
+            partKeys(of: letter) + [
+                "\(keys.requests)\(letter.id)", "\(keys.deadLetters)\(letter.id)",
+            ])
     }
 
     /// A consistent view of the replay and discard requests by letter id; nil if they are changing.

@@ -16,7 +16,7 @@ package struct UnapprovedServer: Sendable {
 /// The servers that have connected here and wait for approval. See `TrustDocuments`.
 ///
 /// A copied ticket yields any number of identities, so only a few of each ticket are listed.
-struct ApprovalQueue {
+package struct ApprovalQueue {
     static let capacity = 64
     static let perTicketMax = 4
     /// A server that has not connected for this long is no longer listed.
@@ -49,7 +49,7 @@ struct ApprovalQueue {
     mutating func remove(_ node: NodeID) { servers[node] = nil }
 
     /// The servers in the order of their first connection.
-    func waiting(_ now: Instant) -> [UnapprovedServer] {
+    package func waiting(_ now: Instant) -> [UnapprovedServer] {
         servers.values.filter { now.since($0.lastHeard) < Self.timeout }
             .sorted { ($0.since, $0.certificate.node) < ($1.since, $1.certificate.node) }
     }

@@ -77,7 +77,7 @@ package struct ErasureSet: Sendable {
     }
 
     /// The time and the dots up to which a key's versions are erased.
-    package func bounds(of key: RecordKey) -> (before: UInt64, places: [Dot]) {
+    package func bounds(of key: RecordKey) -> (before: UInt64, dots: [Dot]) {
         let all: [Extent] = matches(key)
         return (all.map(\.before).max() ?? 0, all.flatMap(\.cutoffs))
     }

@@ -61,7 +61,7 @@ extension ErasedRecords {
     }
 
     fileprivate init(
-        _ targets: [Erasure.Target], in scope: Scope, upTo bounds: (before: UInt64, places: [Dot]),
+        _ targets: [Erasure.Target], in scope: Scope, upTo bounds: (before: UInt64, dots: [Dot]),
         mesh: MeshID
     ) {
         let (domain, salt) = Erasure.Target.hashContext(of: scope, mesh: mesh)
@@ -71,7 +71,7 @@ extension ErasedRecords {
                 Target(hash: Hex.encode($0.hash.array), prefix: $0.prefixLength)
             },
             beforeMs: bounds.before,
-            places: bounds.places.map {
+            places: bounds.dots.map {
                 Place(
                     author: $0.author.node.description, life: String($0.author.generation.value),
                     sequence: $0.sequence)

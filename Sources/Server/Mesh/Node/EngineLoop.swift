@@ -108,7 +108,7 @@ struct EngineLoop {
             clock: engine.clockReading(now: now), hasDuplicate: engine.hasDuplicate(now),
             addresses: engine.addresses, gateway: engine.membership.gateway,
             successor: engine.successor(of: own), reusedTickets: engine.reusedTickets,
-            unapproved: engine.unapprovedServers(now), locked: engine.lockedServers(now),
+            unapproved: engine.approvals.waiting(now), locked: engine.lockedServers(now),
             keyHolders: engine.keyHolders, counters: counts, discovery: host.network.discoveryLog,
             centre: engine.centreReach(now: now), unsent: engine.unsent(now: now),
             missing: engine.missing)

@@ -61,8 +61,9 @@ package struct Indexes: Sendable {
     package func define(_ document: [UInt8], for namespace: String) async throws {
         _ = try ScopeResolver(store: store).applicationPolicy(of: namespace)
         let index: IndexDefinition
-        do throws(IndexDefinition.ParseError) { index = try IndexDefinition(decoding: document) } catch
-        {
+        do throws(IndexDefinition.ParseError) {
+            index = try IndexDefinition(decoding: document)
+        } catch {
             throw MeshError(.badIndex, error.description)
         }
         if let locale = index.locale, !Collation.isKnown(locale: locale) {

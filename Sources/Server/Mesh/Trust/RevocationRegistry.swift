@@ -62,9 +62,9 @@ package struct RevocationRegistry: Sendable {
             unheld: unreadableGrants(of: server),
             logs: try writer.revocations.planCutoffs(of: server.node, before: since).map {
                 .init(
-                    scope: $0.cut.scope.description, life: $0.cut.generation.description,
-                    through: $0.cut.through, known: $0.frontier,
-                    lists: $0.cut.lists.map { Hex.encode($0) })
+                    scope: $0.cutoff.scope.description, life: $0.cutoff.generation.description,
+                    through: $0.cutoff.through, known: $0.frontier,
+                    lists: $0.cutoff.lists.map { Hex.encode($0) })
             })
     }
 

@@ -182,7 +182,8 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                 return Outcome(
                     committed: CommittedTransaction(
                         outcome: result, feed: end,
-                        hasChanged: end != start || result.epoch != nil, corruptItems: corruptItems),
+                        hasChanged: end != start || result.epoch != nil,
+                        corruptItems: corruptItems),
                     state: changes.state,
                     revoked: try trust.revokedLogs(TrustTables(session: session)),
                     dirty: changes.dirty)

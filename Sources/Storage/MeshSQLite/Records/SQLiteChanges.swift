@@ -146,7 +146,9 @@ final class SQLiteChanges {
             try addFeedNotice(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
         case .evidence(let log, let headers): try addEvidence(log, headers, db: db)
         case .forgetEvidence(let log): try removeEvidence(log, db)
-        case .loser(let name, let node, let message): try addLoser(name, of: node, message, db: db)
+        case .loser(let name, let node, let message):
+            losersDropped += try StoredLoser.add(
+                name, of: node, message: message, cipher: cipher, db: db)
         case .forgetLoser(let name): try db.run("DELETE FROM loser WHERE name = ?", .fixed(name))
         case .forgetNotices(let position):
             try db.run("DELETE FROM notice WHERE arrival <= ?", .sequence(position.column))

@@ -40,15 +40,19 @@ extension SQLiteChanges {
             .int(key.author))
         caches.families.invalidate(log)
     }
+}
 
+/// A row of the table `loser`.
+enum StoredLoser {
     /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
     /// itself passes no message, to record that it has done so.
-    func addLoser(
-        _ name: Digest, of node: NodeID, _ message: CommitsMessage?, db: Database
-    ) throws {
-        let existing = try StoredLoser.read(name, cipher, db: db)
+    /// - Returns: how many older commits were dropped to make room.
+    static func add(
+        _ name: Digest, of node: NodeID, message: CommitsMessage?, cipher: RowCipher, db: Database
+    ) throws -> Int {
+        let existing = try read(name, cipher, db: db)
         // A call without a message never replaces an existing row.
-        if existing.isKnown, message == nil { return }
+        if existing.isKnown, message == nil { return 0 }
         let merged = message.map { existing.message?.merging($0) ?? $0 }
         try db.run(
             "INSERT OR REPLACE INTO loser(name, node, bytes) VALUES(?, ?, ?)", .fixed(name),
@@ -59,12 +63,9 @@ extension SQLiteChanges {
             DELETE FROM loser WHERE node = ?1 AND number <=
             (SELECT number FROM loser WHERE node = ?1 ORDER BY number DESC LIMIT 1 OFFSET ?2)
             """, .fixed(node), .int(Int64(limit)))
-        if message != nil { losersDropped += db.changesCount }
+        return message == nil ? 0 : db.changesCount
     }
-}
 
-/// A row of the table `loser`.
-enum StoredLoser {
     /// Returns whether the row exists, and its commit if that is stored and intact.
     static func read(
         _ name: Digest, _ cipher: RowCipher, db: Database

@@ -137,7 +137,7 @@ package struct Revocations: Sendable {
     /// Where a revocation would cut off each log of a node, with the log's frontier.
     package func planCutoffs(
         of node: NodeID, before since: UInt64?
-    ) throws -> [(cut: Revocation.Cutoff, frontier: UInt64)] {
+    ) throws -> [(cutoff: Revocation.Cutoff, frontier: UInt64)] {
         var inventories: [[UInt8]: [UInt8]] = [:]
         let logs = try store.read { snapshot in
             var reads = ReadSet()
@@ -146,7 +146,7 @@ package struct Revocations: Sendable {
             reads.families = Set(logs.keys.map { LogFamilyID(scope: $0.scope, node: node) })
             let families = try snapshot.fetch(reads).families
             return try logs.compactMap {
-                log, frontier -> (cut: Revocation.Cutoff, frontier: UInt64)? in
+                log, frontier -> (cutoff: Revocation.Cutoff, frontier: UInt64)? in
                 guard let family = families[LogFamilyID(scope: log.scope, node: node)],
                     var plan = CutoffPlan(of: log, frontier: frontier, family: family, since: since)
                 else { return nil }
@@ -161,7 +161,7 @@ package struct Revocations: Sendable {
                 else { return nil }
                 for list in lists { inventories[Inventory.name(of: list)] = list }
                 return (cutoff, frontier)
-            }.sorted { $0.cut < $1.cut }
+            }.sorted { $0.cutoff < $1.cutoff }
         }
         writer.revocationPlans.lists.withLock {
             if $0.count >= StoreLimits.revocationPlans { $0.removeAll() }

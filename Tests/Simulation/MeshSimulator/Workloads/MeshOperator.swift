@@ -102,7 +102,8 @@ final class MeshOperator {
                 self.revoke(node, through: witness, tries: tries - 1)
             }
         }
-        let revocations = trust.revocations(of: node.identity.certificate, cutoffs: logs.map(\.cut))
+        let revocations = trust.revocations(
+            of: node.identity.certificate, cutoffs: logs.map(\.cutoff))
         for revocation in revocations { fleet.record(revocation) }
         history.recordRevocation(of: node)
         history.oracle.revoke(fleet.disks(of: node), witness: shown)

@@ -59,7 +59,7 @@ struct TrustOperator {
 
     func approve(_ waiting: SimulatedNode, at node: SimulatedNode) {
         guard let store = node.store,
-            node.engine?.unapprovedServers(scheduler.now).contains(where: {
+            node.engine?.approvals.waiting(scheduler.now).contains(where: {
                 $0.certificate.node == waiting.id
             }) == true
         else { return log.fail("\(node.name) does not list \(waiting.name) as waiting") }

@@ -149,7 +149,7 @@ struct ShopOperator {
         let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
         let cutoffs = try chain.store(of: witness).writer.revocations.planCutoffs(
             of: victim.id, before: since
-        ).map(\.cut)
+        ).map(\.cutoff)
             .filter { $0.through > 0 }
         for revocation in cluster.trust.revocations(
             of: victim.identity.certificate, cutoffs: cutoffs, cutoffsMax: 1000)
