@@ -2,7 +2,7 @@
 
 /// Who may subtract how much of a bounded counter, as one server knows it.
 public struct CounterRightsView: Codable, Hashable, Sendable {
-    /// A server with rights.
+    /// A server with *rights*: an amount that only this server may subtract from the counter.
     public struct Holder: Codable, Hashable, Sendable {
         /// `SITE/NAME`, or the start of the node ID of an unknown server.
         public let server: String
@@ -24,8 +24,8 @@ public struct CounterRightsView: Codable, Hashable, Sendable {
     package init(value: Int64, holders: [Holder]) { (self.value, self.holders) = (value, holders) }
 }
 
-/// The servers of a site, and their stranded rights (shares of bounded counters that nobody can
-/// use).
+/// The servers of a site, and their rights (the amounts that each may subtract from bounded
+/// counters). Rights are *stranded* while the server that holds them is unreachable.
 public struct SiteRightsView: Codable, Hashable, Sendable {
     /// A member of the site.
     public struct Server: Codable, Hashable, Sendable {
@@ -49,13 +49,13 @@ public struct SiteRightsView: Codable, Hashable, Sendable {
         }
     }
 
-    /// The one with the oldest ticket comes first.
+    /// The site's servers, ordered by enrolment ticket, oldest first.
     public let servers: [Server]
-    /// The server that uses released rights.
+    /// The server that takes over the rights that an operator releases.
     public let heir: String?
     /// False if there are too many counters to examine, so that `stranded` is a lower bound.
     public let complete: Bool
-    /// The responding server's name if it cannot sell yet because it may lack earlier sales.
+    /// The responding server's name, if it cannot subtract yet as it may lack earlier subtractions.
     public let catchingUp: String?
 
     package init(servers: [Server], heir: String?, complete: Bool, catchingUp: String?) {

@@ -17,6 +17,7 @@ struct PeerRules: Sendable {
     private let shared: SharedEvidence
     /// Servers whose last dial found no common protocol version.
     private let incompatible: Set<NodeID>
+    /// Sites where part of a bounded counter is unusable, because an unreachable server holds it.
     private let sitesWithStrandedRights: Set<String>
     private let onlineSites: Set<String>
 
@@ -72,7 +73,7 @@ struct PeerRules: Sendable {
         if status.state == .alive, status.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
-        // Drop reported issues of channels that are current, as their status may be newer.
+        // Ignore reported issues of content channels that are up to date: the report may be older.
         let served: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(own.filter { !served.contains($0.text(.channel)) })
         let isProven = status.state == .alive && status.isReportFresh
@@ -83,7 +84,8 @@ struct PeerRules: Sendable {
 
     private func corrected(_ server: ServerFacts, isLocked: Bool) -> ObservedServer {
         var status = server.status
-        // Each request for the key is a short link, which says nothing about the outage's length.
+        // A locked server connects briefly for each key request, so its time in the `away` state
+        // understates the outage. Use the age of its last report instead.
         if isLocked, status.state == .away, let age = status.reportAge {
             status.inStateFor = age
         }
@@ -121,7 +123,8 @@ struct PeerRules: Sendable {
     }
 
     private func reported(by server: ServerFacts) -> [HealthIssue] {
-        // A blocked link is the other end's issue, and a seed is harmless once the centre is found.
+        // Omit `linkBlocked`, which is shown on the server that cannot be reached. Omit
+        // `seedSilent` once the centre is found, as an unresponsive seed address then does no harm.
         let hasCentre = facts.own.isCentral ? !server.isCentral : facts.centre.hasPath
         let offset = clockError(of: server)
         let healthCodes = server.status.healthCodes.filter {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The events that the membership protocol counts. The raw values appear in metrics.
+/// The events that the membership protocol counts. The raw values appear in metrics. A *presence*
+/// is a node's signed announcement of its own state, and a *vouch* is its signed statement of
+/// whether it can reach a member of another site.
 package enum MembershipEvent: String, CaseIterable, Sendable {
     /// Gossip accused a member from which this node had just received traffic.
     case accusationUnfounded = "membership_accusation_unfounded"
@@ -10,7 +12,7 @@ package enum MembershipEvent: String, CaseIterable, Sendable {
     case ackUnasked = "membership_ack_unasked"
     /// A relayed ack was ignored, because its target has not proved that it is alive.
     case ackUnproved = "membership_ack_unproved"
-    /// A member that only relays can reach was asked for such a proof.
+    /// A member that only relays can reach was asked to prove that it is alive.
     case challenged = "membership_challenged"
     case datagramMalformed = "membership_datagram_malformed"
     case datagramNotAuthentic = "membership_datagram_not_authentic"

@@ -12,7 +12,8 @@ package struct LogGrowth: Sendable {
     mutating func move(_ log: LogName, to frontier: UInt64, in family: LogFamily?) {
         let generation: WriterGeneration = log.author.generation
         let before: UInt64 = family?.heads[generation]?.frontier ?? 0
-        // If a summary commit lists more of this log, the total already includes that part.
+        // A *summary* is a commit that lists where a node's older logs end. If one lists more of
+        // this log than was stored, the total already includes that part, so recount.
         guard let family, !generation.isSummary,
             family.generations.summarisedEnd(of: generation) <= before,
             before <= frontier
@@ -22,7 +23,8 @@ package struct LogGrowth: Sendable {
         if sum.overflow { byScope = nil } else { byScope?[log.scope] = sum.partialValue }
     }
 
-    /// Forces a recount if a change may alter the totals. Skip heads that were passed to `move`.
+    /// Forces a recount if a change may alter the totals. Do not call this for a `.head` change
+    /// that `move` has already counted.
     mutating func add(_ change: StoreChange) {
         switch change {
         case .head, .removeLog, .removePast, .discard: byScope = nil

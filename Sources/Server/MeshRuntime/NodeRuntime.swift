@@ -133,7 +133,7 @@ package final class NodeRuntime: Sendable {
         return scheduler.post(.tick(wall: wall))
     }
 
-    /// Ends the engine's back-off, which could otherwise last for minutes after the fault.
+    /// Starts anti-entropy as soon as the disk works again, as its back-off could last for minutes.
     private func syncIfDiskRecovered() {
         let isFailing: Bool =
             store.reader.statistics.isDiskFull.load(ordering: .relaxed)
@@ -143,7 +143,8 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    /// Hands this server's counter rights to a neighbour, while the host keeps the engine running.
+    /// Hands this server's rights (the amounts that it may subtract from bounded counters) to
+    /// another server of its site. The host must keep the engine running meanwhile.
     ///
     /// The host may stop at any moment, and should after `RightsHandover.timeout`.
     ///

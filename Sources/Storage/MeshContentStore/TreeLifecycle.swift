@@ -191,9 +191,9 @@ extension DiskContentStore {
         }
     }
 
-    /// Saves a rollout marker for the next start, or removes it if `number` is nil.
+    /// Saves a release number in a marker file for the next start; nil removes the file.
     ///
-    /// If that fails, the next process may retry a refused release or skip a probe.
+    /// If that fails, the next process may retry a refused release or skip its health probe.
     package func mark(_ channel: String, _ mark: RolloutMarker, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
         guard let number else { return folders.remove(path) }

@@ -58,8 +58,9 @@ package struct DataDirectory: Sendable {
     package var hasLeft: Bool { FileManager.default.fileExists(atPath: file("left")) }
 
     /// A value that survives a reboot but changes when the directory is copied. It has the
-    /// database's inode and, because inodes are reused, the change time of the certificate, which
-    /// only an approval rewrites. Key files would not do, since a service manager may hold them.
+    /// database's inode and, because inodes are reused, the certificate file's change time. That
+    /// file is rewritten only when an operator approves the node. Key files would not do, since a
+    /// service manager may hold them outside the directory.
     package func copyFingerprint() throws -> String {
         var (records, certificate) = (stat(), stat())
         guard stat(database, &records) == 0, stat(file("certificate"), &certificate) == 0 else {
@@ -194,7 +195,7 @@ package struct DataDirectory: Sendable {
 
     /// Replaces this node's certificate with its approved form.
     ///
-    /// - Returns: false, without changing anything, unless `approved` completes `own`.
+    /// - Returns: false, without changing anything, unless `approved` is `own` plus an approval.
     package func adopt(
         _ approved: Certificate, replacing own: Certificate
     ) throws -> Bool {

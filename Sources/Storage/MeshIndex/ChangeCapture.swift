@@ -40,7 +40,8 @@ struct ChangeCapture {
     /// Call this after the commit.
     func report() {
         guard let observer else { return }
-        // Without captured rows, report that any may have changed: a query may have just begun.
+        // Nothing was captured: the changes were too large, or no live query existed at the start.
+        // One may exist by now, so report that any row may have changed.
         guard isCapturing else { return observer.indexReplaced(namespace) }
         let collator = Collator(locale: tables.definition.locale)
         observer.indexChanged(
@@ -79,6 +80,7 @@ struct ChangeCapture {
         return row
     }
 
+    /// Field N has two columns: `fN` holds its value and `sN` its `Cell.Shape`.
     private static func columns(of fields: [IndexDefinition.Field]) -> String {
         fields.indices.map { "f\($0), s\($0)" }.joined(separator: ", ")
     }

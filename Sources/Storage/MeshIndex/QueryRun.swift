@@ -92,7 +92,8 @@ struct QueryRun {
         return result
     }
 
-    /// Returns nil if a cursor is too long for a URL, or the order is by rank, which writes change.
+    /// Returns nil if the cursor is too long for a URL. Results that are ordered by search rank get
+    /// no cursor either, because writes change the ranks.
     private func token(after row: IndexRow) -> PageToken? {
         guard !sql.isRanked else { return nil }
         let values: [Scalar] = row.dropFirst().map { Scalar($0) }
@@ -189,6 +190,7 @@ struct QueryRun {
     {
         let policy = try store.policies.current(of: namespace)
         return try rows.map { row in
+            // The last three columns are the key, the site and the entry number.
             guard case .text(let key) = row[row.count - 3],
                 case .int(let entry) = row[row.count - 1]
             else { throw CorruptIndexRow() }

@@ -10,7 +10,7 @@ struct QuerySQL {
     private let other: ConditionSQL?
     private let search: TextSearch?
     private var condition: Condition
-    /// The condition on the element that supplies the join's key. Both must hold for one element.
+    /// If the join's key comes from a list element, the condition that the same element must meet.
     private var element = Condition.matchAll
 
     init(_ query: Query, own: ConditionSQL, joined: ConditionSQL?) throws {

@@ -6,7 +6,7 @@ package import MeshRules
 
 /// Reads the values in a range of keys, in either direction, a bounded amount at a time.
 ///
-/// It holds no snapshot between reads, and skips the parts of files.
+/// It holds no snapshot between reads, and skips the internal records of files (`FilePart`).
 package struct KeyWalk: Sendable {
     /// What a reader may still read. Deleted keys count, so they cannot prolong a read.
     package struct Budget {

@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Work that is queued for the next transaction, with its completion handler.
+/// Queued work with its completion handler. `RecordJob` describes what the transaction does for it.
 enum StoreJob {
     indirect case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
@@ -21,8 +21,9 @@ enum StoreJob {
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
     case rewriteUnproven(exceptOf: Set<String>)
 
-    /// Whether a server that is leaving the mesh refuses the job. This includes transfers of
-    /// counter rights: the server that inherits its rights would miss them, and spend them again.
+    /// Whether a server that is leaving the mesh refuses the job. This includes transfers of rights
+    /// (the amounts that a server may subtract from bounded counters). The successor that takes
+    /// over this server's rights would miss a late transfer, and use the same rights again.
     var isLocalWrite: Bool {
         switch self {
         case .write, .transfer, .rebalanceRights: true

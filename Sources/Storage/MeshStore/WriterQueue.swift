@@ -35,6 +35,7 @@ final class WriterQueue: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
+    /// The store, if it is in a database server. Jobs fail while that store is unavailable.
     private let leased: (any LeasedStore)?
     private let statistics: StoreStatistics
 

@@ -46,8 +46,8 @@ package struct X509Certificate: Hashable, Sendable {
         BoringSSL.verify(der, issuer: authority.der)
     }
 
-    /// A certificate that is valid wins, and then the one that expires later. So a clock that is
-    /// outside both periods still selects the newer certificate.
+    /// Prefers the certificate that is valid at `now`. If both or neither are, prefers the one that
+    /// expires later, so that a host with a wrong clock still selects the newer certificate.
     package func isPreferred(over other: X509Certificate, at now: Int64) -> Bool {
         isValid(at: now) == other.isValid(at: now) ? notAfter > other.notAfter : isValid(at: now)
     }

@@ -21,6 +21,7 @@ private let key: Bytes32 = TestMesh.bytes(2, 2)
         #expect(beacon.encoded(mesh: mesh, key: key).count <= Beacon.byteCountMax)
     }
 
+    /// A beacon begins with the magic bytes "MSHB", followed by the format version, which is 1.
     @Test(arguments: [
         ([UInt8](), BeaconRefusal.malformed), ([1], .malformed),
         ([UInt8](repeating: 0, count: 300), .tooLong), ([UInt8](repeating: 7, count: 84), .foreign),

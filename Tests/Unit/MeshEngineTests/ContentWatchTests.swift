@@ -20,7 +20,7 @@ private struct Shop {
             manifest: .zero, manifestBytes: 1, totalBytes: 100, files: 1, created: 0)
     }
 
-    /// The state at a moment when the shop serves 1.1 and reports this.
+    /// Assesses the shop at `seconds`, when it serves release 1.1 and reports the given progress.
     mutating func state(
         at seconds: Int64, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0, reason: String = "",
         canProgress: Bool = true
@@ -56,6 +56,7 @@ private struct Shop {
         for step in 0..<20 {
             #expect(shop.state(at: Int64(step) * 50, .fetching, bytes: UInt64(step)) == .updating)
         }
+        // The last progress was at 950 seconds, a minute earlier.
         #expect(shop.state(at: 1010, .fetching, bytes: 19) == .behind)
         #expect(shop.state(at: 1011, .fetching, bytes: 19, reason: "content.hours") == .held)
         #expect(shop.state(at: 1012, .failed) == .failed)
@@ -72,13 +73,16 @@ private struct Shop {
                 after: wait, status: status, isWithinHours: isOpen, now: hour * 3600)
             return wait?.isOverdue(now: hour * 3600) == true
         }
+        // The wait begins at hour 0, and the new release at hour 25 does not restart it.
         #expect(!isOverdue(hour: 0, bytes: 90) && !isOverdue(hour: 25, bytes: 0))
+        // Five bytes stand for a stalled download, which stays overdue within the download hours.
         #expect(isOverdue(hour: 26, bytes: 4) && isOverdue(hour: 26, bytes: 5, isOpen: true))
+        // Downloading within the hours ends the wait, and so does completion at 100 bytes.
         #expect(!isOverdue(hour: 27, bytes: 6, isOpen: true) && !isOverdue(hour: 52, bytes: 6))
         #expect(!isOverdue(hour: 60, bytes: 100) && !isOverdue(hour: 80, bytes: 0))
     }
 
-    @Test func `starts the minute when the server's stage opens`() {
+    @Test func `counts a server as behind a minute after its rollout stage opens`() {
         var shop = Shop()
         shop.newer.stages = [.sites(["pilot"]), .all]
         #expect(shop.state(at: 0, .held) == .held)
@@ -108,6 +112,7 @@ private struct Shop {
         #expect(shop.state(at: 500_001, .ready) == .updating)
         #expect(shop.state(at: 530_000, .ready) == .updating)
         #expect(shop.state(at: 530_001, .ready, canProgress: false) == .unknown)
+        // Time zones span 26 hours (93,600 seconds), which have passed since the release fell due.
         #expect(shop.state(at: 600_000, .ready) == .behind)
     }
 }

@@ -72,6 +72,7 @@ import Testing
                 if case .commits = $0.message { true } else { false }
             }
         }
+        // Sending continues while any credit is left, so two 40 kB commits fill a 50 kB window.
         #expect(sent == 2)
         _ = harness.step(.message(id, LinkMessage.window(.max).encoded))
         #expect(harness.step(.committed([big])).sent.count == 1)
@@ -115,6 +116,8 @@ import Testing
                 == ["a@all", "a@site/s1", "b@site/s1", "b@group/g"])
     }
 
+    /// Before wire version 3, a peer keeps records that this server has purged, so their Merkle
+    /// trees never agree. Each descent (a search for the differing leaves) would fetch them again.
     @Test(arguments: [UInt8(1), 3])
     func `pauses Merkle tree descents with a peer that cannot purge`(wireVersion: UInt8) throws {
         var harness = EngineHarness(mesh.identity("centre", site: "hq", central: true).certificate)

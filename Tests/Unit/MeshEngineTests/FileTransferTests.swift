@@ -69,7 +69,7 @@ extension [Effect] {
         _ = harness.step(.compared(id, session, .outcome(outcome)))
     }
 
-    @Test mutating func `waits on disk while an order passes, and resumes with credit`() throws {
+    @Test mutating func `lets a small commit overtake it, and resumes on new credit`() throws {
         let first = try chunk(1)
         let pushed = harness.step(.committed(try [first, chunk(2), chunk(3), order]))
         #expect(pushed.commits == [first.encoded, order.encoded])
@@ -78,7 +78,7 @@ extension [Effect] {
         #expect(resumed.reads == [tail(after: 1)])
     }
 
-    @Test func `yields its turns to orders, but not for ever`() throws {
+    @Test func `gives way to small commits in the send queue, but is not starved`() throws {
         var queue = SendQueue()
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         queue.add(LinkMessage.commits(order.encoded).encoded)
@@ -88,7 +88,7 @@ extension [Effect] {
         #expect(ofFile == [32])
     }
 
-    @Test func `takes turns with content that fills the window`() throws {
+    @Test func `alternates with a content download that fills the send window`() throws {
         var queue = SendQueue()
         queue.add([CompressionFormat.contentTag])
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
@@ -131,7 +131,7 @@ extension [Effect] {
         #expect(read.reads == [tail(after: 2)])
     }
 
-    @Test mutating func `does not keep a round from ending`() throws {
+    @Test mutating func `does not keep an anti-entropy round from ending`() throws {
         let session = try harness.beginRound(on: id)
         find(peerAt: 0, in: session)
         _ = harness.step(.chunk(id, [try chunk(1)], rest: tail(after: 1)))
@@ -139,7 +139,7 @@ extension [Effect] {
         #expect(ended.sent.contains { $0.message == .syncEnd })
     }
 
-    @Test mutating func `goes back to where a round finds the peer`() throws {
+    @Test mutating func `rewinds if anti-entropy finds that the peer lacks old chunks`() throws {
         _ = harness.step(.committed(try [chunk(8), chunk(9)]))
         _ = credit()
         let session = try harness.beginRound(on: id)

@@ -14,7 +14,12 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 /// A member with a valid key signs contradictory commits. That must harm only its own records, and
 /// servers must converge whatever they receive first. Of overlapping commits, the lower hash wins.
-/// A `run` is a message that extends a log, and a `fill` supplies commits behind its frontier.
+/// A `run` is a message that extends a log, and a `fill` supplies commits behind its frontier. The
+/// *frontier* is the log's last sequence number at a server. A *dot* identifies a record by author
+/// and sequence number, and a record lists the dots that its writer has `seen`. A server accepts
+/// the record only once signed commit headers *prove* that those dots exist. A member has a
+/// separate log for each writer *generation*, whose first commit states how much of the earlier
+/// logs it has seen (*inherits*).
 @Suite struct `An equivocating member` {
     private let mesh: TestMesh
     private let centre: Store
@@ -83,7 +88,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `cannot block an honest log with a dot that only one server can prove`() async throws
     {
         let (one, other) = (try await store("one"), try await store("other"))
-        // Its first generation waits for an unknown policy, and its second depends on the first.
+        // The attacker's first log is held back by an unknown policy, and its second log cites it.
         var invented = attacker
         invented.policies["prices"] = .orders
         let waits = try await one.receive(invented.message(prices, [try attacker.record("x")]))
@@ -247,8 +252,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try one.values(prices, "k") == other.values(prices, "k"))
     }
 
-    /// Contexts hold sequence numbers and not hashes, so a record can name one that is signed
-    /// later.
+    /// A dot contains no hash, so a record can claim to have seen one that is signed only later.
     @Test(.enabled(if: runsSlowTests), arguments: [2, 3, 5])
     func `cannot cause divergence with values that supersede each other in a cycle`(count: Int)
         async throws
@@ -307,6 +311,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let copy = PeerWriter(identity, generation: till.memory.generation.value)
         let elsewhere = copy.commit(
             prices, try ["x", "y", "z"].map { try copy.record($0, "copy \(run)") }, first: 3)
+        // Byte 55 is the text "7".
         let write = Write(.put, try RecordKey("sold"), contentType: "text/plain", body: [55])
         let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
         let busy = PeerWriter(identity, generation: 77).message(prices, others)

@@ -105,7 +105,9 @@ private struct Consumer {
         withExtendedLifetime(mesh) {}
     }
 
-    /// A server that was restored with its memory gives the cursor's position to another record.
+    /// A server that resumes from a VM snapshot reuses feed positions, so a cursor can lie beyond
+    /// records that its consumer never received. Borrowing another consumer's cursor simulates
+    /// that.
     @Test(arguments: StoreKind.allCases, [false, true])
     func `sends records before the cursor that the consumer never received`(
         kind: StoreKind, isWithinBacklog: Bool
@@ -143,6 +145,8 @@ private struct Consumer {
         withExtendedLifetime(mesh) {}
     }
 
+    /// The log has nine records, of which the fifth is lost (a hole). A consumer that skips the
+    /// existing records therefore advances only to 4.
     @Test func `keeps the cursor of a consumer that skipped a log with a hole`() {
         let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
         let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), inherits: [], firstHole: 5)
@@ -176,7 +180,7 @@ private struct Consumer {
         #expect(follower.scanPosition == (isWriter ? Dot(author: author, sequence: 0) : nil))
     }
 
-    @Test func `does not pass a corrupt entry, and sends it once it is repaired`() async throws {
+    @Test func `withholds a corrupt entry, and sends it once it is repaired`() async throws {
         let (one, two, mesh) = try await stores(.sqlite)
         var consumer = Consumer()
         for key in ["a", "b", "c"] { try await two.put(orders, key, "1") }

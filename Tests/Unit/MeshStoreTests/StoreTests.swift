@@ -97,7 +97,7 @@ private let policies: [String: NamespacePolicy] = [
         #expect(throws: StoreError.otherNode) { try mesh.store(other) }
     }
 
-    @Test func `shares signatures among concurrent writes`() async throws {
+    @Test func `signs several concurrent writes with one signature`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(policies)
         let before = store.reader.statistics.counts.signatures
@@ -187,6 +187,7 @@ private let policies: [String: NamespacePolicy] = [
         try mesh.corrupt(
             store.reader.identity, "INSERT INTO idempotency VALUES(250000, 'later', x'', x'')")
         store = try mesh.store(store.reader.identity)
+        // The inserted row makes this key number 250,001, which evicts key 1 but not key 2.
         _ = try await write("one more")
         #expect(try await write("second") == second)
         #expect(try await write("first") != first)
@@ -226,7 +227,7 @@ private let policies: [String: NamespacePolicy] = [
         #expect(try store.text(menu, "a") == "2")
     }
 
-    @Test func `refuses writes without a grant, a namespace or a free write-once key`() async throws
+    @Test func `refuses a missing grant, an unknown namespace and a write-once reuse`() async throws
     {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(policies)

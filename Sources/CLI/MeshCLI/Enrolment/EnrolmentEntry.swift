@@ -7,6 +7,7 @@ import MeshTrust
 
 /// A server or an unused enrolment ticket, and whether it survives a rotation of the enrol key.
 ///
+/// The enrol key signs tickets. A rotation *keeps* a ticket valid by putting it on an allowlist.
 /// Trusted entries are kept by default. The operator selects any others with `--include`.
 struct EnrolmentEntry {
     /// The node ID, or the name of an unused ticket.

@@ -58,8 +58,8 @@ struct Replace: AsyncParsableCommand {
             seeds: seeds, needsApproval: known.needsApproval)
         if let role = known.partition { order.partition = (known.servedRange ?? .all, role) }
         if let fault = order.problem { throw ValidationError(fault) }
-        // A script needs no confirmation if the command line describes the ticket completely,
-        // because the server then cannot add permissions to it.
+        // The old ticket's details may come from the connected server. A script may skip confirming
+        // them only if they grant nothing beyond the SITE/NAME on the command line.
         let isExplicit =
             old == "\(known.site)/\(known.node)" && !known.isCentral && known.groups.isEmpty
         try Console.confirm(

@@ -88,7 +88,7 @@ enum Console {
         for line in lines { put((line + "\n").utf8) }
     }
 
-    /// Prints one line, and escapes the control characters that others may have written.
+    /// Prints one line with its control characters escaped, because the text may be untrusted.
     static func line(_ text: String = "") {
         put((text.visible + "\n").utf8)
     }

@@ -15,7 +15,7 @@ struct AckResponder {
     private static let runsMax: Int = 1024
 
     private let identity: Membership.Identity
-    /// The latest gapless run of each log, which answers most requests without the store.
+    /// Each log's latest *run* (a range stored without gaps). It answers most requests from memory.
     private var runs: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: runsMax)
     private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
     private var relayed: PendingAckRequests<LinkID> = PendingAckRequests()
@@ -95,7 +95,8 @@ struct AckResponder {
             return header.first <= next && (isFromAuthor || commit.records.count == header.count)
         }
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
-            // The commit for which a request has waited may be complete although others are not.
+            // The cached run cannot be extended. The particular commit that a request awaits may
+            // still be complete, so ask the store for it.
             if runs[log].take() != nil, let open = requests.first(for: log) {
                 findCommit(open.through, of: log, for: open.requester, &out)
             }

@@ -8,7 +8,7 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
     static var logsMax: Int { 64 }
 
     /// The lowest and highest sequence numbers requested. Every advance within the range is
-    /// acknowledged, so that a requester that keeps writing is not starved.
+    /// acknowledged, because a requester that keeps writing may keep `high` out of reach.
     private struct Range {
         var low: UInt64
         var high: UInt64

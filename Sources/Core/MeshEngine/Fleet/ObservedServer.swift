@@ -62,7 +62,8 @@ package struct ObservedServer: Sendable {
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
         let isStuck = healthCodes.contains { $0 == .behind || $0.stopsWrites }
-        // A centre's report omits site scopes, so our unconfirmed records bound its lag from below.
+        // A central server's report does not count the records of single sites. That server lacks
+        // at least the records of this site that are stuck waiting for its confirmation.
         let isWaiting: Bool =
             state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
         let minimum: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
@@ -98,7 +99,7 @@ package struct ObservedServer: Sendable {
 
     /// Its site's records that have not reached the centre; nil if that is not known.
     ///
-    /// A silent server may have accepted writes since its last report, so its zero means nothing.
+    /// If an unreachable server last reported zero, this is nil: it may have accepted writes since.
     package var unsent: PendingRecords? {
         guard var unsent = report?.unsent, let reportAge else { return nil }
         if state == .away, unsent.count == 0 { return nil }

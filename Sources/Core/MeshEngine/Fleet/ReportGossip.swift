@@ -6,7 +6,8 @@ internal import MeshMembership
 internal import MeshTrust
 
 /// Signs this server's health reports, and floods every server's reports to the peers that need
-/// them. The article `ServerReports` has the rules.
+/// them. In a sharded centre, *relaying* is forwarding the reports of another shard, which is done
+/// only for sites that ask for it. The article `ServerReports` has the rules.
 struct ReportGossip {
     private(set) var table: ReportTable
     private let ownNode: NodeID
@@ -147,7 +148,7 @@ struct ReportGossip {
         }
     }
 
-    /// Sends a site the reports that were withheld, so that it need not wait for the next ones.
+    /// Sends the current relayed reports at once to a site that has just begun to ask for them.
     private func beginRelay(
         to site: String, links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
     ) {

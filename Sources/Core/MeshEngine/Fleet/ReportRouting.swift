@@ -20,7 +20,8 @@ struct ReportRouting {
         return membership.byNode.values.allSatisfy { member in
             guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
             let sources: [String] = member.vouchers.compactMap(membership.site(of:))
-            // A server that relies on its gateway leaves the request to that one.
+            // `sources` are the sites of the peers that report this member as reachable. If all are
+            // our own site, the neighbour with the WAN link asks for the relay if it is needed.
             return sources.contains(member.site) || sources.allSatisfy { $0 == own.site }
         }
     }
@@ -50,7 +51,7 @@ struct ReportRouting {
         guard membership.isPartitioned, !link.isSameSite, let member = membership.member(author),
             member.isCentral, member.site != membership.identity.site, member.site != link.site
         else { return false }
-        // A site's server is visible to exactly those central servers that serve it.
+        // `mayKnow` is true exactly if the author's partition serves the peer's site.
         return link.isCentral || !membership.mayKnow(author, about: link.node)
     }
 }

@@ -101,13 +101,14 @@ struct GatewayMonitor {
         return restored
     }
 
-    /// Ends a trial without a verdict, when the election has taken the matter over.
+    /// Ends a trial without bypassing the gateway, for example if it no longer claims an uplink.
     mutating func cancelTrial(of isCancelled: (NodeID) -> Bool) {
         if let trial, isCancelled(trial.gateway) { self.trial = nil }
     }
 
-    /// Starts or ends a search. A busy link does not excuse the stall, since a faulty centre may
-    /// fetch the same records repeatedly. A failed search mutes its demands, to bound the dials.
+    /// Starts or ends a search. A demand counts as stalled even on a busy link, since a faulty
+    /// centre may fetch the same records repeatedly. After a failed search, its demands are ignored
+    /// (muted) for a while, so that the server does not dial continuously.
     private mutating func search(isPossible: Bool, now: Instant) {
         let stalled: Set<Demand> =
             isPossible ? detector.stalled(excusingSaturation: false, now: now) : []
@@ -125,7 +126,7 @@ struct GatewayMonitor {
         next.advanced = []
         if hasUplink, !current.hasUplink { detector.restart(now: now) }
         next.hasUplink = hasUplink
-        // An own link is a working route by itself.
+        // `.route` demands only a working path to the centre, so having an uplink already meets it.
         if hasUplink, let demand = met.union(current.demands.intersection([.route])).min() {
             trial = nil
             bypassed[current.gateway] = now

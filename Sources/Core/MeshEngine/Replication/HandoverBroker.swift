@@ -9,10 +9,11 @@ internal import MeshTrust
 /// bounded counters, to another server of its site.
 ///
 /// `RightsHandover` has the rules. This type gives it the state of the links, and sends the
-/// resulting moves to the store.
+/// resulting *moves* (changes of who holds a share) to the store.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
-    /// Anti-entropy is hastened for only this long after a share moves, as it may wait for days.
+    /// How long after a move extra anti-entropy rounds are requested. The period is limited because
+    /// a share may stay unaccepted for days.
     private static let urgentPeriod: Duration = .seconds(10)
 
     private var stoppingSince: Instant?
@@ -23,7 +24,8 @@ struct HandoverBroker {
     /// Who had each server's share at `changedAt`.
     private var custody: [NodeID: ShareCustody] = [:]
     private var changedAt: Instant = Instant(nanoseconds: 0)
-    /// When each link was first idle after `changedAt`. Only a later round covers that change.
+    /// When each link was first idle after `changedAt`. An anti-entropy round proves that the peer
+    /// has that change only if it succeeds after this time.
     private var idleAt: [LinkID: Instant] = [:]
     private var lastMoves: [ShareMove] = []
     private var nextRepeat: Instant = Instant(nanoseconds: 0)

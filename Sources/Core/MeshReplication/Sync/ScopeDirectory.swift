@@ -5,7 +5,7 @@ package import MeshCore
 /// Indexes scopes by site, so that anti-entropy with one site costs the same in any size of fleet.
 package struct ScopeDirectory: Sendable {
     private var bySite: [String: [Scope]] = [:]
-    /// The scopes of `@all` and of groups.
+    /// The scopes that replicate to all sites or to a group of sites.
     private var shared: [Scope] = []
 
     /// - Parameter scopes: Without duplicates.

@@ -27,10 +27,12 @@ package struct ScopeSnapshot {
 /// Decides which events of one scope a connection to the change feed receives. An event carries
 /// either a log entry or a *state*, which is the merged value of a key.
 ///
-/// A consumer that comes from another server brings a frontier for each log. The follower first
-/// scans the logs from those frontiers up to the cursor, and then streams from the local feed. If
-/// this server lags so that the consumer's state would regress, it waits. If the wait times out or
-/// the histories differ, it sends a *reset*: the whole scope. See the article `FeedProgress`.
+/// A consumer's *cursor* is a position in one server's feed, and the consumer is *attached* if it
+/// has everything up to there. Its *frontier* in a log is the sequence number up to which it has
+/// that log. For a consumer that comes from another server, the follower first scans the logs from
+/// those frontiers up to the cursor, and then streams from the local feed. If this server lags so
+/// that the consumer's state would regress, the follower waits. If the wait times out or the
+/// histories differ, it sends a *reset*: the whole scope. See the article `FeedProgress`.
 package struct ScopeFollower: Sendable {
     /// How long to wait without progress for records that the consumer has and this server lacks.
     package static let timeout = Duration.seconds(60)
@@ -52,9 +54,9 @@ package struct ScopeFollower: Sendable {
     private var unscanned: [Author] = []
     /// The last record of the current log that was scanned.
     private var scanned: UInt64?
-    /// The first record of the current log that was left to the feed.
+    /// The current log's first record that lies after the cursor, and so will be streamed later.
     private var deferred = UInt64.max
-    /// Logs whose frontiers may be less than their heads.
+    /// The logs in which the consumer's frontier may be behind this server's, until `settle` runs.
     private var unsettled: Set<Author> = []
 
     /// Starts from a consumer's progress. Call `plan` next.
@@ -93,7 +95,7 @@ package struct ScopeFollower: Sendable {
 
     /// Stops relying on the cursor if a record that the consumer never received lies before it.
     ///
-    /// A server that was restored with its memory can give the same positions to other records.
+    /// This can happen when a server resumes from a VM snapshot, and so reuses feed positions.
     ///
     /// - Parameter position: finds the first live record of a log after a sequence number.
     package mutating func verify(
@@ -114,7 +116,7 @@ package struct ScopeFollower: Sendable {
         _ snapshot: ScopeSnapshot, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
         let cutoffs = progress.retract(in: scope, by: snapshot.revoked)
-        // A server cannot lag in its own log. If the consumer is ahead there, it was rolled back.
+        // If the consumer has more of this server's own log, this server was rolled back.
         let written = snapshot.heads.first { $0.log.author == snapshot.writer }?.head.frontier ?? 0
         let isSame =
             try progress.compare(
@@ -144,8 +146,9 @@ package struct ScopeFollower: Sendable {
         unsettled.formUnion(unread.map(\.log.author))
         if needsReset || (phase != .streaming && !progress.isAttached) {
             (unscanned, scanned, deferred) = (unread.reversed().map(\.log.author), nil, .max)
-            // Beyond a fork, frontiers do not show which server lags. The consumer may get an older
-            // state now, and must not take the return of the newer one for a duplicate.
+            // A forked log has two histories, so frontiers do not show which server lags. The
+            // consumer may get an older state now and the newer one again later. New event IDs keep
+            // it from discarding the newer state as a duplicate.
             let isBeyondFork: Bool = unread.contains {
                 $0.head.forksAt ?? .max <= progress.highest(of: $0.log.author)
             }
@@ -215,7 +218,7 @@ package struct ScopeFollower: Sendable {
             return nil
         }
         if isDelivered(version) { return nil }
-        // A repair has brought back a record within the frontier.
+        // The consumer is already past this record, so a repair has restored it. Use new event IDs.
         if isState, progress.covers(dot) { progress.renewStateIDs() }
         let item = versions.flatMap { versions in
             self.item(version, of: versions, wasPassed: { $0.position < version.position }) {
@@ -233,7 +236,8 @@ package struct ScopeFollower: Sendable {
     package mutating func takeRemoval(
         of key: RecordKey, leaving versions: [StoredVersion]?
     ) -> FeedItem? {
-        // A log entry is withdrawn only by a retraction. Others return when the log is repaired.
+        // Removed log entries need no event. If their author was revoked, `plan` sends a
+        // retraction, and otherwise a repair will restore them.
         guard let versions, progress.hasStates, !versions.contains(where: { $0.merge == .log })
         else { return nil }
         guard deadline == nil else {

@@ -11,7 +11,7 @@ package struct Findings: Sendable {
 
     /// The incidents by their keys. There is at most one for each kind and known server.
     package var incidents: [String: Incident] = [:]
-    /// These counters fell below zero, perhaps only because an addition has yet to arrive.
+    /// Counters that fell below zero. They are not incidents yet, as an addition may be in transit.
     package var counters: Set<KeyName> = []
 
     package init() {}

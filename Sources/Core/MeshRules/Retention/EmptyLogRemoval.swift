@@ -3,7 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Removes logs that hold no records, once their author has signed a summary of how far they went.
+/// Removes logs that hold no records, once a *summary* covers them. A node starts new logs in each
+/// *writer generation*, and a summary is its signed list of where the older logs end. All logs of
+/// one node in a scope form a *family*.
 ///
 /// A log with superseded records stays, since a revocation may restore them. So does a log that is
 /// evidence of a fork or of a false summary.
@@ -20,7 +22,7 @@ struct EmptyLogRemoval {
 
     /// - Parameter writer: This node in its current writer generation.
     func finish(in work: inout Workspace, writer: Author) {
-        // A clone of this node may have summarised the generation in which this one still writes.
+        // Never remove the log that this node still writes, even if a clone has summarised it.
         for log in work.emptyLogs.sorted() where log.author != writer {
             let (head, generations) = (work.head(log), work.generations(in: log.scope))
             guard head.isIntact, generations.isSummarised(log.author, through: head.provenTo),

@@ -4,8 +4,9 @@ package import MeshCore
 
 /// Decides when a new or restored server may check access against a scope, such as that of tokens.
 ///
-/// Denying access is final for the client, so it waits until a peer confirms that the scope is
-/// complete. Granting it waits only if records are known to be missing, or briefly after a start.
+/// A client takes a denial as final, so the server denies access only once a peer confirms that the
+/// scope is complete. The server delays granting access only if records are known to be missing, or
+/// briefly after a start. `rebuilds` describes what was lost in rebuilding a damaged database.
 package struct CatchUp: Sendable {
     /// How long after its start a server with old data waits for an anti-entropy round.
     package static let gracePeriod = Duration.seconds(10)

@@ -5,7 +5,8 @@ internal import MeshReplication
 
 /// Writes this node's *cell* of a counter: the record with its own total and recent increments.
 ///
-/// A counter's value is the sum of all cells. A node never changes the cell of another.
+/// A counter's value is the sum of all cells. A node never changes the cell of another. A decrement
+/// *with a floor* may subtract only the node's *rights*, which are its part of the value.
 struct CellWriter {
     private let missing: MissingRecords
     private let erasures: [Scope: ErasureSet]
@@ -15,8 +16,8 @@ struct CellWriter {
         self.erasures = erasures
     }
 
-    /// The author's cell with one more increment. Unless the amount is positive, the cell also
-    /// claims the rights (to decrement) that the author has inherited from former servers.
+    /// Returns the author's cell with one more increment. Unless the amount is positive, the cell
+    /// also claims the rights that `succession` passes from former servers to the author.
     func next(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
@@ -32,13 +33,14 @@ struct CellWriter {
         return cell
     }
 
-    /// - Parameter hasFloor: This is nil unless the cell records a decrement.
+    /// - Parameter hasFloor: Whether the new decrement has a floor; nil for any other change.
     func append(
         _ cell: CounterCell, of counter: KeyName, at dot: Dot, hasFloor: Bool? = nil,
         with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        // A duplicate increment that has just left the recent list may be due for cancellation.
+        // A retry can make two nodes apply one increment. When that increment ages out of the
+        // cell's `recent` list into `shared`, one of the two copies may have to be cancelled.
         if hasNewSharedIncrements(cell, of: dot.author.node, comparedTo: work.live(counter)) {
             followUps.retries.counters.insert(counter)
         }

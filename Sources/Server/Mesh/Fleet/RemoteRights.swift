@@ -7,9 +7,9 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Lets the centre list and release a site's stranded rights: the shares of bounded counters that
-/// an unreachable server holds. A server of that site decides, because only it can tell a dead
-/// neighbour from a broken uplink.
+/// Lets the centre list and release the *rights* of a site's unreachable server: the amounts that
+/// only this server may subtract from bounded counters. Another server of that site decides,
+/// because the centre cannot tell a dead server from a broken uplink.
 package struct RemoteRights: Sendable {
     private let inquiries: RemoteInquiries
     private var store: StoreReader { inquiries.writer.reader }
@@ -29,7 +29,8 @@ package struct RemoteRights: Sendable {
             !server.hasPrefix("\(store.site)/")
         else { return nil }
         let dead: Certificate = try await inquiries.fleet.certificate(of: server)
-        // A separate task outlives a disconnecting client, so a timed-out request is withdrawn.
+        // A request that times out must be withdrawn from the site. A separate task ensures that,
+        // because it is not cancelled when the client disconnects.
         return try await Task(executorPreference: store.readers) {
             try await ask(.releaseRights, at: dead.ticket.site, about: dead.node)
         }.value

@@ -80,13 +80,14 @@ package enum QueryWriter {
         if let end = hit.state.lifetime?.last.endMilliseconds {
             bytes += ",\"expires\":\"\(ExpiryDate.text(milliseconds: end))\"".utf8
         }
+        // `siblings` counts the key's other versions; `twin` marks log entries that share a key.
         let others = hit.state.versions.count - 1
         if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
         if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
         let numbers: [SerialNumber] = hit.state.numbers(of: hit.version)
         if !numbers.isEmpty {
             bytes += ",\"numbers\":".utf8
-            // A series consists of validated names, which need no escaping.
+            // These are receipt numbers. A series has only validated names, which need no escaping.
             array(numbers, &bytes) { item, bytes in
                 bytes += "{\"number\":\(item.number),\"series\":\"\(item.series)\"}".utf8
             }

@@ -10,7 +10,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Accepts signed changes of groups and seeds, and reports which servers have applied them.
+/// Accepts an operator's signed changes to site groups and seed addresses, and reports which
+/// servers have applied them. Each server publishes what it has applied in a `FleetReceipt`.
 package struct FleetRegistry: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }

@@ -14,7 +14,8 @@ package struct TokenRegistry: Sendable {
     private var store: StoreReader { writer.reader }
     let clock: NodeClock
 
-    /// Detects later changes of access. Take it before the lookups that it covers. Does no I/O.
+    /// Detects later changes to tokens or policies. To cache a lookup, get this value first, so
+    /// that a change during the lookup invalidates the result. Does no I/O.
     package var validity: AccessValidity? { AccessValidity(store) }
 
     /// The valid token that has this secret, if any.

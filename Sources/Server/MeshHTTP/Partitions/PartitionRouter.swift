@@ -11,7 +11,7 @@ internal import NIOHTTP1
 ///
 /// A shard, which the API calls a partition, owns a hash range of sites.
 struct PartitionRouter: Sendable {
-    /// Names the shard that is to answer a request for no single site.
+    /// The header by which a client chooses the shard, if its request is not about a single site.
     private static let selector = FieldName("Mesh-Partition")
 
     let resources: Resources

@@ -117,7 +117,7 @@ struct PagePlan {
         !segment.isNull || !filters.contains { $0.role == .bound }
     }
 
-    /// Returns `FROM … WHERE …` for one segment of a scan.
+    /// Returns `FROM … WHERE …` for one segment (a range of consecutive rows) of a scan.
     func matches(in segment: inout SortOrder.Segment, of scan: Scan) -> String {
         var sql: ConditionSQL = self.sql
         sql.probesLists = true
@@ -131,8 +131,9 @@ struct PagePlan {
                 case .other: false
                 }
             let term: String = sql.sql(condition, bind: &segment.bind)
-            // `IS TRUE` hides a term from the planner. A plain 0 would make the parser drop all
-            // other terms, including the one that admits a composite index.
+            // `IS TRUE` hides a term from SQLite's planner. An always-false term, "0", must be
+            // hidden too. Otherwise the parser drops all other terms, including
+            // `IndexKey.predicate`, without which SQLite cannot use a composite index.
             if isSeek, term != "0" { seeks.append(term) } else { tests.append("\(term) IS TRUE") }
         }
         if scan.isComposite { seeks.append("d.\(IndexKey.predicate)") }

@@ -36,7 +36,8 @@ package enum SQLiteRestore {
         }
     }
 
-    /// Makes the next start begin a new writer generation, whatever its host remembers.
+    /// Makes the next start write to new logs (a new *writer generation*), even if state that the
+    /// host keeps outside the database would let it continue the old logs.
     ///
     /// The original may have written more since the copy, and no sequence number may be reused.
     ///

@@ -48,8 +48,9 @@ final class LocalFile: RawFile {
     var size: Int { max(0, lseek(descriptor, 0, SEEK_END)) }
 
     var isAtPath: Bool {
-        // Every commit asks this. After a `stat`, recent Linux kernels give the next write a new
-        // timestamp, and the inode has to be written again. A sandbox may refuse `statx`.
+        // This runs for every commit, so try `statx`, which can leave the timestamps unread. Once
+        // `stat` has read them, recent Linux kernels give the next write a new timestamp, which
+        // costs an inode write. `stat` is the fallback, because a sandbox may refuse `statx`.
         if mesh_path_names_inode(path, identity.device, identity.inode) { return true }
         var named = stat()
         return stat(path, &named) == 0 && identity == (named.st_dev, named.st_ino)

@@ -61,8 +61,9 @@ final class WALIndex {
         return code
     }
 
-    /// Keeps the writer off the read mark that readers choose, since it may block while it has the
-    /// lock. A checkpoint and a restart of the log are exempt, because they must move every mark.
+    /// Forbids the writer to lock the read mark that readers choose: if the writer then blocked on
+    /// a frozen file system, it would lock the readers out. A checkpoint and a restart of the log
+    /// are exempt, because they must move every mark.
     private func mayLockExclusively(_ locks: Range<Int32>) -> Bool {
         guard Self.readMarkLocks.contains(locks.lowerBound) else { return true }
         if mode == .sharedReadOnly { return false }

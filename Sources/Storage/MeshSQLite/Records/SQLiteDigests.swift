@@ -6,13 +6,13 @@ internal import MeshSQL
 internal import MeshStore
 
 /// The in-memory digests that anti-entropy compares: each scope's trie of log roots, and the Merkle
-/// tree nodes that are not stored yet.
+/// tree nodes that are not stored yet. In the SQL, `life` is the author's writer generation.
 struct SQLiteDigests {
     /// Recomputing this many nodes costs less than a transaction that stores them.
     private static let unsavedNodesMax: Int = 16
 
     private(set) var scopes: [Int64: ComparedLogs] = [:]
-    /// The nodes above the leaves in the table `dirty`.
+    /// The recomputed ancestors of the changed Merkle leaves, which the table `dirty` lists.
     private(set) var unsaved = DigestRefresh()
     /// How many rows the writing connection had changed when `unsaved` was computed.
     private var changesSeen: Int?

@@ -6,7 +6,7 @@ internal import MeshSQL
 
 /// The counters that are saved with each transaction.
 struct StoredCounters {
-    /// The last position of the feed.
+    /// The last position of the change feed. The SQL schema calls a position `arrival`.
     var arrival: UInt64 = 0
     /// The last timestamp that was issued.
     var stamp = HybridTime(0)

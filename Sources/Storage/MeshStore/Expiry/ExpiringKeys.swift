@@ -11,7 +11,7 @@ struct ExpiringKeys: Sendable {
         let name: KeyName
         let etag: String
         let lifetime: KeyLifetime
-        /// The site that expires the key first.
+        /// The site that is first in line to delete the key. Its central servers may do so too.
         let home: String
 
         var tombstone: WriteRequest {
@@ -47,7 +47,8 @@ struct ExpiringKeys: Sendable {
         else { return nil }
         let own: Ticket = store.identity.certificate.ticket
         let home: String
-        // Central sites share their application scopes, so for those the writer's site is home.
+        // A key in a site's scope has that site as its home. If several sites share the scope, as
+        // central sites share `appSite`, the home is the site of the server that wrote the key.
         if case .site(let site) = name.scope.audience, !own.isCentral || site != own.appSite {
             home = site
         } else {
@@ -67,8 +68,8 @@ struct ExpiringKeys: Sendable {
         }
     }
 
-    /// Writes a tombstone for each key that is unchanged since it was read. Each has a request of
-    /// its own, so that one renewal holds up no other key; the store commits them together.
+    /// Writes a tombstone for each key that is unchanged since it was read. Each key has its own
+    /// request, so that a renewed key fails alone. The store still commits the requests together.
     func expire(_ keys: [Key]) async -> [(KeyName, StoreError?)] {
         await withTaskGroup(of: (KeyName, StoreError?).self) { group in
             for key in keys { group.addTask { (key.name, await delete(key)) } }

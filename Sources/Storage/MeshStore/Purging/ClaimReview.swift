@@ -19,6 +19,7 @@ struct ClaimReview {
     private var store: StoreReader { writer.reader }
     /// Milliseconds since 1970.
     let now: UInt64
+    /// Whether a central server was revoked recently, so that its purge lists may be lost.
     let hasLostCentre: Bool
     let pause: () throws -> Void
 
@@ -36,6 +37,7 @@ struct ClaimReview {
         }
         if let overflow { throw overflow }
         let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
+        // Back off as the claims grow older: wait for a quarter of the newest claim's age.
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 

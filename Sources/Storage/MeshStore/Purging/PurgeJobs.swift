@@ -51,16 +51,16 @@ package struct PurgeJobs: Sendable {
         ScopeLists(of: scope, try listRecords(of: scope))
     }
 
-    /// Finds the expired entries whose timestamps were in the future, and returns each log's last.
-    /// An erasure covers records up to a timestamp, so it has to name these separately.
+    /// Returns the position (dot) of each log's last expired entry that was dated in the future. An
+    /// erasure covers records up to a timestamp, so it has to name these entries by position.
     package func misdatedDots(in scope: Scope) throws -> [Dot] {
         let misdated: DotSet = try lists(of: scope).misdated
         if misdated.isEmpty { return [] }
-        // A forged sequence number beyond a frontier would erase later writes of the key.
+        // Ignore positions past a log's known end: a forged one would erase the key's later writes.
         return misdated.intersection(try ScopeScan(scope, in: store) {}.known).ends
     }
 
-    /// Adds a sample to the timeline that is stored under a name. See `FeedTimeline.note`.
+    /// Records the feed's current end in a stored `FeedTimeline`, which tells the age of positions.
     func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
         -> FeedTimeline
     {
@@ -72,7 +72,8 @@ package struct PurgeJobs: Sendable {
         return timeline
     }
 
-    /// Makes cursors before a position unusable. Call it before the feed loses a deletion.
+    /// Invalidates feed cursors before a position. Call this before dropping a deletion from the
+    /// feed, because a consumer with such a cursor would never learn of that deletion.
     func raiseHorizon(to position: FeedPosition) throws(StoreError) {
         guard position > store.purging.horizon else { return }
         try run(.metadata(PurgeState.horizonKey, Array(position.description.utf8)))

@@ -7,9 +7,11 @@ internal import Synchronization
 
 /// Refuses operations that would mistake lost records for absent ones while a scope is repaired.
 ///
-/// System namespaces are exempt, because a server needs them to repair itself.
+/// Records are lost to a corrupt row, or when a damaged database is rebuilt. After a rebuild, a
+/// scope awaits a *refill*, in which peers send its records again. System namespaces are exempt
+/// from the gate, because a server needs them to repair itself.
 package struct RepairGate: Sendable {
-    /// How long a corrupt row counts as under repair. This must end, as all peers may lack the row.
+    /// How long a corrupt row counts as under repair. It is limited, as all peers may lack it too.
     private static let repairWindow = Duration.seconds(600)
 
     let store: StoreReader
@@ -17,7 +19,7 @@ package struct RepairGate: Sendable {
     /// Nil while the gate is off.
     private var journal: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
 
-    /// Turns the gate on. A serving node does; offline tools read whatever is there.
+    /// Turns the gate on. A serving node calls this; offline tools do not, and read what is there.
     package func enable(following journal: any RecoveryStatus) {
         store.recovery.withLock { $0 = journal }
     }

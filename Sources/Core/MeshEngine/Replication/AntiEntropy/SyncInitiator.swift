@@ -42,10 +42,12 @@ struct SyncInitiator {
     }
 
     private var phase: Phase
+    /// How many rounds have run back to back without finding both ends in sync.
     private var rounds = 0
     /// Since when rounds have failed to bring both ends in sync; nil while they succeed.
     private var fruitlessSince: Instant?
     private var hasTransferred = false
+    /// Whether this round skipped a log because the end that lacks it has paused its transfer.
     private var hasPausedLogs = false
     /// The responses and `syncEnd` messages still due for abandoned rounds. Counting them is
     /// enough, because the peer responds to each message once and in order.
@@ -93,8 +95,8 @@ struct SyncInitiator {
 
     /// Takes the store's result for a turn.
     ///
-    /// - Parameter areAllEqual: whether every window of scopes has now been found equal. One round
-    ///   compares one window.
+    /// - Parameter areAllEqual: whether all scopes have now been found equal. One round compares
+    ///   only a limited range of the scopes, called a window.
     mutating func compared(
         _ session: SyncSession, _ outcome: SyncSession.Outcome, areAllEqual: Bool
     ) -> Next {
@@ -115,7 +117,7 @@ struct SyncInitiator {
         return .send(outcome.reply)
     }
 
-    /// The index could not be read.
+    /// Call this if the store could not read the digests for a turn.
     mutating func failed() -> Next {
         precondition(isReading, "no turn was being computed")
         return .idle

@@ -15,7 +15,7 @@ struct LogTail {
 /// Sends commits within each peer's flow-control credit, and queues the streams that wait for it.
 ///
 /// File chunks yield to other commits: `ChunkPacer` keeps few of them in flight, and the rest of
-/// their log waits on disk, in `DeferredLogs`.
+/// their log waits on disk, in `DeferredLogs`. A *round* is one anti-entropy exchange.
 struct CommitSender {
     private struct State {
         let isMultiplexed: Bool
@@ -23,15 +23,16 @@ struct CommitSender {
         var outbox: Outbox
         var pacer: ChunkPacer
         var deferred: DeferredLogs = DeferredLogs()
-        /// Logs that grew while their stream was read, so that the peer saw a gap and dropped the
-        /// new commit. If a file transfer begins, they join `deferred` rather than await a round.
+        /// Logs whose newest commit was pushed ahead of older ones that were still being read, so
+        /// that the peer saw a gap and dropped it. If a file transfer begins, these logs join
+        /// `deferred`, which resends the commit without waiting for the next round.
         var overtaken: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
         /// Whether a round has ended without waiting for a deferred log.
         var owesRound: Bool = false
         var load: ScopeLoad = ScopeLoad()
-        /// How far the logs of groups that this site has left were queued.
+        /// The last sequence number queued, for each log of a site group that this site has left.
         var withdrawn: [LogName: UInt64] = [:]
         var recordsSent: UInt64 = 0
         var rate: TransferRate = TransferRate()
@@ -107,7 +108,7 @@ struct CommitSender {
 
     private let limits: EngineLimits
     private var states: [LinkID: State] = [:]
-    /// Each link's share of the budget, in bytes. It limits both directions.
+    /// The bytes that each link may have in flight in either direction, out of a common budget.
     private var share: Int
 
     init(limits: EngineLimits) {
@@ -130,7 +131,7 @@ struct CommitSender {
         states[id]?.deferred.contains(log) ?? false
     }
 
-    /// Whether only deferred logs are left, for which no round waits.
+    /// Whether the outbox is empty. Deferred logs may remain, as a round does not wait for them.
     func hasSentQueued(_ id: LinkID) -> Bool { states[id]?.outbox.isEmpty ?? true }
 
     func recordsSent(_ id: LinkID) -> UInt64 { states[id]?.recordsSent ?? 0 }
@@ -181,7 +182,7 @@ struct CommitSender {
 
     mutating func receive(window: Int, on id: LinkID) { states[id]?.window.advertise(window) }
 
-    /// Defers a new commit that follows a deferred one, or that lacks credit because of a file.
+    /// Defers a new commit if its log is already deferred, or a file transfer leaves it no credit.
     ///
     /// - Returns: whether it did, so that the commit must not be pushed.
     mutating func deferIfBlocked(_ message: CommitsMessage, isChunk: Bool, on id: LinkID) -> Bool {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The schemas of the paged change feed.
+/// The schemas of the paged change feed. `life` is a writer generation (a period in which a server
+/// appends to the same logs), and `places` are positions in those logs.
 enum FeedSchemas {
     static let request: Schema = .named(
         "FeedRequest",
