@@ -30,7 +30,7 @@ public struct FileClient: Sendable {
 
     /// Passes a file to `receive` piece by piece, and returns its media type.
     ///
-    /// - Parameter upload: Selects a concurrent version by the `upload` of its head.
+    /// - Parameter upload: Selects one of several concurrent versions by its upload ID.
     /// - Throws: If the server refuses or the response is incomplete.
     @discardableResult
     public func get(

@@ -33,7 +33,7 @@ package struct ContentWatch: Sendable {
     private static let stallLimit = Duration.seconds(60)
     /// How long a downloaded release may await its local activation time. Time zones span 26 h.
     private static let readyLimit = Duration.seconds(26 * 3600)
-    /// A status names this setting while the server may not download.
+    /// The `reason` of a status contains this text while the server is outside its download hours.
     static let hoursSetting = "content.hours"
 
     private var channels: [Channel] = []
@@ -99,7 +99,7 @@ package struct ContentWatch: Sendable {
 
     /// The state of a server that is not expected to make progress; nil if it is.
     ///
-    /// - Parameter idle: the time without progress; nil if none can show.
+    /// - Parameter idle: the time without progress; nil if the server cannot make any.
     private func waiting(
         _ status: ChannelProgress, in channel: Channel, _ pending: [Opening], idle: Duration?
     ) -> ChannelHealth.State? {
@@ -158,7 +158,7 @@ package struct ContentFacts: Sendable {
     package var watch = ContentWatch()
     /// The servers whose content status reaches this one.
     package var members: [NodeID: RolloutMember] = [:]
-    /// The channels of this server that have missed `content.hours`.
+    /// This server's channels whose download has missed the daily window set by `content.hours`.
     package var overdue: Set<String> = []
 
     func channels(

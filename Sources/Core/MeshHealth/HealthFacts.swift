@@ -5,10 +5,11 @@ package import MeshDiscovery
 package import MeshEngine
 package import MeshMembership
 
+/// What the local server knows about one server of the mesh, which may be itself.
 package struct ServerFacts: Sendable {
-    /// How this server reaches it.
+    /// How the local server reaches the described server.
     package enum Path: Hashable, Sendable {
-        /// There is no path, or it is this server.
+        /// There is no path, or the described server is the local one.
         case absent
         /// Over a link with this remote address.
         case link(address: String, isLocal: Bool)
@@ -20,10 +21,10 @@ package struct ServerFacts: Sendable {
     /// Its state, its lag and its last report.
     package var status: ObservedServer
     package var isCentral = false
-    /// Whether it is a central server whose range lacks this server's site.
+    /// Whether it belongs to a shard of the centre that does not serve the local site.
     package var isOfOtherPartition = false
     package var path = Path.absent
-    /// Time since an anti-entropy round last found both equal.
+    /// Time since an anti-entropy round last found it in sync with the local server.
     package var syncAge: Duration?
     /// How far its clock is ahead of this host's.
     package var clockOffset: Duration?
@@ -148,7 +149,8 @@ package struct HealthFacts: Sendable {
         }
     }
 
-    /// Whether this server gets the reports of `peer`. A site gets its own and its partition's.
+    /// Whether this server gets the health reports of `peer`. A site gets reports only from its own
+    /// servers and from the shard of the centre that serves it.
     package func observes(_ peer: ServerFacts) -> Bool {
         own.isCentral || (peer.isCentral && !peer.isOfOtherPartition) || isNeighbour(peer)
     }

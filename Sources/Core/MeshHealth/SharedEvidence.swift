@@ -37,13 +37,14 @@ struct SharedEvidence: Sendable {
             .linkBlocked, server.name, with: [.servers: .text(neighbour), .port: port])
     }
 
-    /// A neighbour's report that it cannot reach a server that responds here.
+    /// Returns a report that `server` is unreachable from its own site, although it is alive.
     func split(of server: ObservedServer) -> HealthIssue? {
         func isSplit(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
         guard server.state == .alive,
             let issue = observations[server.fullName]?.first(where: isSplit)
         else { return nil }
-        // The report may predate the return of the server, unless that one agrees with it.
+        // The report may date from before the server came back. Believe it only if the server
+        // cannot reach the reporter either, or has been back for long enough.
         let isMutual: Bool = server.observations.contains {
             isSplit($0) && $0.subject == issue.text(.servers)
         }

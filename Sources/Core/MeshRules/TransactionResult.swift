@@ -20,7 +20,7 @@ package struct TransactionResult: Sendable {
     package var committed: [CommitsMessage] = []
     /// The revocations that took effect.
     package var revoked: [Revocation] = []
-    /// Whether revocation records were removed with a commit that lost a fork.
+    /// Whether revocations were removed with a commit that a conflicting commit replaced (a fork).
     package var hasLostRevocations = false
     /// Whether policies may have changed.
     package var touchesPolicies = false
@@ -51,17 +51,24 @@ package struct RuleCounts: Hashable, Sendable {
     package var signatures = 0
     package var verifications = 0
     package var forks = 0
+    /// Records that were written again because their commit was discarded in a fork.
     package var rewritten = 0
     package var corrupt = 0
+    /// Corrupt commits of this server that were rebuilt and signed again.
     package var resigned = 0
     package var recordsRevoked = 0
     package var recordsRestored = 0
+    /// Superseded records that were deleted, so that a revocation can no longer restore them.
     package var undoDropped = 0
+    /// Commits that lost a fork, and were deleted before their author received them.
     package var losersDropped = 0
     package var contextsTruncated = 0
+    /// Commits that list where this node's earlier logs end, so that those logs can be removed.
     package var summarised = 0
     package var logsRemoved = 0
+    /// Commits that had to wait for a dependency.
     package var waiting = 0
+    /// Transfers to another server of rights to subtract from a bounded counter.
     package var transferred = 0
     package var transfersRefused = 0
     package var retriesReconciled = 0

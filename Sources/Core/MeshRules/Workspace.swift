@@ -7,7 +7,10 @@ internal import MeshTrust
 
 /// A transaction's view of the store: the data that it has read, and its pending changes.
 ///
-/// Methods such as `insert` also update the loaded data, so that later jobs see earlier writes.
+/// Methods such as `insert` also update the loaded data, so that later jobs see earlier writes. A
+/// *family* is all the logs of one node in one scope. *Evidence* is signed headers that prove a
+/// fork or how far a log reaches. *Undo* rows are superseded records that a revocation may restore,
+/// and an `UndoShare` groups them for a quota.
 struct Workspace {
     private var loaded = ReadResults()
     /// The loaded records by sequence number, with the pending changes applied.
@@ -153,8 +156,8 @@ struct Workspace {
         PurgeRule(policyDocuments(of: scope.namespace, root: root), root: root, now: now)
     }
 
-    /// Whether a purge list names a record. The sweep catches what a list of this same transaction
-    /// adds.
+    /// Whether a purge list, the centre's list of obsolete records, names a record. Lists are
+    /// cached, so entries that this transaction adds may be missed until the periodic sweep.
     mutating func isListed(_ sequence: UInt64, of log: LogName) -> Bool {
         let name = KeyName(listOf: log, holding: sequence)
         let list = purgeLists[name] ?? PurgeList(merging: live(name).map(\.record))
@@ -296,7 +299,8 @@ struct Workspace {
         update(header.log, head)
     }
 
-    /// Adopts the lineage in a log's first commit. It is persisted with that commit.
+    /// Copies the first commit's list of the node's earlier logs to the loaded head. The list is
+    /// persisted with that commit.
     mutating func inherit(_ first: CommitHeader) {
         var head = head(first.log)
         head.inherits = first.inherits
@@ -322,7 +326,7 @@ struct Workspace {
             dropped[offset] = removed[commit.header.sequence(at: offset)]
         }
         let proof = commit.proof.dropping(dropped)
-        // The first commit stays, because it lists the generations that the log inherits.
+        // The first commit stays, because it says how much of the node's earlier logs was known.
         if proof.isEmpty, commit.header.first > 1 {
             removeCommit(commit.header)
         } else if !dropped.isEmpty {

@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Reads and writes the records of the site's API URLs, and of who has its floating IP address.
+/// Reads and writes the API URLs of this site's servers, and which server has its floating IP.
 struct SiteAddresses {
     private static let serversMax: Int = 1000
 

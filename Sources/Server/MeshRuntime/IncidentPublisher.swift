@@ -9,8 +9,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Publishes the problems that this server detects, such as a cloned server, a forked log or an
-/// oversold counter, as replicated incident records for the operator.
+/// Publishes the problems that this server detects as replicated incident records for the operator,
+/// such as a cloned server, a forked log, or a bounded counter that fell below zero (its *floor*).
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
@@ -21,7 +21,7 @@ final class IncidentPublisher: Sendable {
     }
 
     private static let interval: Duration = .seconds(2)
-    /// An oversold counter is reported only after this delay, as its stock may still be in transit.
+    /// A negative counter is reported only after this delay, as increments may still be in transit.
     private static let settlingTime: Duration = .seconds(15)
     private static let operation: String = "record an incident"
 
@@ -84,7 +84,7 @@ final class IncidentPublisher: Sendable {
     }
 
     /// Reports the servers that took a counter below its floor. It checks only this site's servers,
-    /// because the increments that covered another site's sales may not have arrived here.
+    /// because the increments that covered another site's decrements may not have arrived yet.
     private func checkFloor(of counter: KeyName) throws {
         let live: [HeldVersion] = try store.read { try $0.versions(of: counter).map(\.held) }
         for dot in FloorBreach.oversellers(among: live)

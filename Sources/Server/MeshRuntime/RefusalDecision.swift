@@ -14,11 +14,13 @@ enum RefusalDecision {
     /// The refusal is final once every server of the site has stored this fence.
     case fence(RequestFence)
 
-    /// - Parameter hasWaitingAttempt: whether another attempt of the request waits for rights here.
+    /// - Parameter hasWaitingAttempt: whether another attempt of the request is waiting for peers
+    ///   to transfer rights, which allow this server to subtract from a bounded counter.
     init(_ error: StoreError, of request: WriteRequest, hasWaitingAttempt: Bool) {
         let reason: RequestFence.Reason
         var needsFence: Bool = request.isRetry
         switch error.cause {
+        // The counter is high enough, so a server with more rights could still apply the decrement.
         case .floor(let shortage) where !shortage.isSoldOut:
             self = .respond(.outcomeUnknown(.rightsElsewhere(shortage)))
             return

@@ -6,8 +6,10 @@ internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
-/// Records the handover of a share, which is all of one server's rights to decrement bounded
-/// counters. `RightsHandover` decides the moves. A graceful shutdown waits for them.
+/// Records the handover of a server's *share*: all its rights to decrement bounded counters. A
+/// server that stops lends its share to another server of its site, in two *moves*: the giver stops
+/// using the share and records the new holder, and that holder then records its acceptance.
+/// `RightsHandover` decides the moves. A graceful shutdown waits for them.
 final class ShareMover: Sendable {
     /// A shutdown examines this many counters. If there are more, it assumes that it has rights.
     private static let examinedMax: Int = 500

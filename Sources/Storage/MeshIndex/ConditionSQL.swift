@@ -17,11 +17,12 @@ struct Bindings {
 /// Translates conditions on one namespace into SQL.
 ///
 /// It omits the terms for kinds of values that, by the statistics, a field never holds. Uniform
-/// data therefore gets a plain index range.
+/// data therefore gets a plain index range. Each field has a value column and a *shape* column,
+/// which tells what kind of JSON the field held.
 struct ConditionSQL {
     let tables: IndexTables
     let statistics: FieldStatistics
-    /// The alias of the namespace's rows. Elements are `e`.
+    /// The SQL alias of the record table. List elements use `e`, and a list field's values `m`.
     let row: String
     /// Whether lists are tested row by row. Otherwise SQLite first collects all that match.
     var probesLists = false
@@ -58,8 +59,8 @@ struct ConditionSQL {
         }
     }
 
-    /// If a condition is equivalent to `column IS NOT NULL`, an index range, returns the column.
-    /// That fails if the field ever holds a list or an object, which is stored as NULL too.
+    /// Returns the column if the condition equals `column IS NOT NULL`, which is an index range.
+    /// The two differ if the field ever holds a list or an object, as those are stored as NULL too.
     func nonNullColumn(_ condition: Condition) -> String? {
         guard case .not(.field(let path, .isNull)) = condition, statistics[path, .list] == 0,
             statistics[path, .object] == 0
@@ -148,7 +149,7 @@ struct ConditionSQL {
             "(\(exact) IS TRUE AND \(column.value) IN (\(allPlaceholders.joined(separator: ", "))))"
     }
 
-    /// Numbers are compared only with numbers, and text with text. All text sorts after numbers.
+    /// Compares numbers only with numbers, and text with text. In SQLite, numbers sort below `''`.
     private func range(
         _ column: IndexTables.Column, _ order: FieldTest.Comparison, operand: Scalar,
         bind: inout Bindings

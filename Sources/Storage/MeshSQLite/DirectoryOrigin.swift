@@ -15,7 +15,8 @@ struct DirectoryOrigin {
 
     var wasUsed: Bool { access(link, F_OK) == 0 || access(directory.database, F_OK) == 0 }
 
-    /// Creates the link if needed. Returns nil if the file system lacks links or birth times.
+    /// Creates the link if needed, and returns a string that identifies this copy of the directory.
+    /// Returns nil if the file system lacks symbolic links or birth times.
     func establish() -> String? {
         var status: stat = stat()
         if lstat(link, &status) != 0 || status.st_mode & S_IFMT != S_IFLNK {

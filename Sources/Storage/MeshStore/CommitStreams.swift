@@ -74,7 +74,9 @@ package struct CommitStreams: Sendable {
     }
 }
 
-/// Builds commits for a peer from a snapshot, each with its live records and their Merkle proof.
+/// Builds commits for a peer from a snapshot, each with its live records and their Merkle proof. In
+/// a *fork*, an author has signed two commits for the same sequence number. The discarded commit is
+/// the *loser*, and the signed headers that prove the fork are *evidence*.
 struct StreamReader {
     let snapshot: any RecordSnapshot
     /// Rows that are absent although their commit's proof includes them.
@@ -105,7 +107,7 @@ struct StreamReader {
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
             examined += 1
             // Skip commits without live records, except the last of a page and the first. The first
-            // links to the previous commit, or says what its writer generation inherited.
+            // links to the previous commit or, at the start of a log, to the node's earlier logs.
             let isNeeded =
                 candidate.header.first <= after + 1 || (examined == stored.count && !isLastPage)
             if commit.records.isEmpty, !isNeeded { continue }
@@ -142,7 +144,7 @@ struct StreamReader {
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
         var wanted = entries.flatMap { entry in
-            // Bounded: a leaf past the last sequence is not decoded.
+            // Bounded: the decoder rejects any leaf beyond the highest valid sequence number.
             entry.bits.offsets.map { entry.leaf * DigestTree.leafSpan + 1 + UInt64($0) }
         }[...]
         var bytes = 0

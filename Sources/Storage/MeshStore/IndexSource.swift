@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshReplication
 package import MeshRules
 
-/// For each namespace with a completed erasure, a value that changes with the next one.
+/// By namespace, a value that changes whenever an erasure (a permanent removal of keys) completes.
 package typealias ErasureMarks = [String: [UInt8]]
 
 /// The records from which a query index is built. `StoreReader` documents the members.

@@ -13,14 +13,14 @@ package protocol ResidueRemoval: Sendable {
 
 package enum ResidueStep: Hashable, Sendable {
     case start
-    /// The database pages up to this one remain.
+    /// The database pages up to this number have yet to be cleared.
     case pages(through: Int)
-    /// The write-ahead log remains.
+    /// Only the write-ahead log has yet to be cleared.
     case log
     case finished
 }
 
 extension NodeStorage {
-    /// Most kinds of storage cannot do this.
+    /// Nil by default, because most kinds of storage do not own their files.
     package var residueRemoval: (any ResidueRemoval)? { nil }
 }

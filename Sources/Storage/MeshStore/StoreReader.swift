@@ -71,7 +71,7 @@ package final class StoreReader: Sendable {
     // MARK: Status
 
     package var site: String { identity.certificate.ticket.site }
-    /// The site of this server's applications. The centre's shards all use the centre's.
+    /// The site of this server's applications. All shards of the centre share one such site.
     package var appSite: String { identity.certificate.ticket.appSite }
     /// This node in its current writer generation.
     package var author: Author {
@@ -135,7 +135,7 @@ package final class StoreReader: Sendable {
         feedEnd.withLock { $0.advance(to: position, touching: touched) }
     }
 
-    /// Reloads everything after another holder of the lease has committed.
+    /// Reloads everything after another process that shares the database has committed.
     func reload(after notice: CommitNotifier.Notice) {
         caches.invalidateAll()
         // After a failure, the next notice reads them all again.

@@ -22,10 +22,12 @@ import Testing
         #expect(RequestFingerprint(field(130, Array(1...9))) == nil)
     }
 
-    @Test func `hold a reassertion`() throws {
+    @Test func `name the write that a record repeats, and the retries it overrules`() throws {
+        // A write is encoded as node, writer generation, sequence number and timestamp.
         let node = [UInt8](repeating: 0, count: 32)
         let original: [UInt8] = node + u64(7) + u64(5) + u64(100)
         let overruled: [UInt8] = node + u64(8) + u64(3) + u64(90)
+        // The depth is 2, and one overruled write follows.
         let bytes: [UInt8] = original + [2, 1] + overruled
         func write(_ generation: UInt64, _ sequence: UInt64, _ stamp: UInt64) -> Reassertion.Write {
             let dot = Dot(
@@ -42,7 +44,8 @@ import Testing
         }
     }
 
-    @Test func `hold a cancellation that applies only if the other copy is present`() throws {
+    @Test func `cancel a duplicate increment only if the other server's copy is known`() throws {
+        // A cell is one server's subtotal of a counter: `count` increments that sum to `total`.
         func cell(count: UInt64, total: Int64, _ extensions: Extensions = .none) throws -> Record {
             var entry = CounterCell.Entry(generation: WriterGeneration(9))
             (entry.count, entry.total) = (count, total)
@@ -50,14 +53,19 @@ import Testing
                 kind: .put, stamp: HybridTime(1), key: try RecordKey("k"), context: .empty,
                 contentType: "", body: CounterCell([entry]).encoded, extensions: extensions)
         }
-        // 5 was cancelled in favour of the third increment of generation 9 of node 0.
+        // This server cancelled its increment of 5, because node 0 applied the same request as the
+        // third increment of its writer generation 9. The bytes are the number of cancellations,
+        // the node, the generation, the count 3, and the amount 5 in zigzag encoding.
         let bytes: [UInt8] = [1] + u64(0) + u64(9) + [3, 10]
         let record = try cell(count: 2, total: 0, field(132, bytes))
         let own = (
             node: try #require(NodeID(Array(1...32))), cell: try #require(CounterCell(record))
         )
         #expect(own.cell.record(record.key, stamp: record.stamp) == record)
+        // Without node 0's cell, the cancelled 5 still counts.
         #expect(CounterSum([own]).value == 5)
+        // The 5 counts once in both cases: it is added to node 0's first two increments (20), and
+        // is already part of the total of all three (25).
         for (count, total, value) in [(UInt64(2), Int64(20), Int64(25)), (3, 25, 25)] {
             let witness = try #require(CounterCell(try cell(count: count, total: total)))
             #expect(CounterSum([own, (.zero, witness)]).value == value)

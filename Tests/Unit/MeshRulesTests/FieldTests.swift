@@ -9,8 +9,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Such a namespace versions each top-level field of a JSON object separately. Two servers edit the
-/// object under the key `p`, and exchange records only in `sync`.
+/// A namespace with the merge kind `fields` versions each top-level field of a JSON object
+/// separately. Two servers edit the object under the key `p` in the scope `cards`, and exchange
+/// records only in `sync`. A write's `dot` identifies its new record, and is nil if it wrote none.
 @Suite struct `A namespace of fields` {
     @Test(arguments: StoreKind.allCases)
     func `merges concurrent changes to different fields`(kind: StoreKind) async throws {
@@ -93,6 +94,7 @@ import Testing
 
     @Test func `has a limit of fields, removed ones included`() async throws {
         let site = try await MergeSite()
+        // Four patches of 128 fields reach the limit of 512, so one more field is refused.
         for page in 0..<5 {
             let names = (0..<(page < 4 ? 128 : 1)).map { "\"f\(page * 128 + $0)\":1" }
             if page < 4 {
@@ -169,6 +171,8 @@ import Testing
 
     @Test func `refuses a peer's field records that would make the object invalid`() async throws {
         let site = try await MergeSite()
+        // `part` is the field's name in UTF-8: 97 is "a", 98 is "b", and 0xff is invalid. An empty
+        // name stands for the object itself, whose record must have an empty body.
         func record(_ part: [UInt8], _ body: String, _ kind: Record.Kind = .put) throws -> Record {
             Record(
                 kind: kind, stamp: HybridTime(1), key: try RecordKey("p"), part: part,

@@ -68,6 +68,7 @@ import Testing
         defer { rebuilt.store.close() }
         #expect(try rebuilt.store.text(menu, "j100") == nil)
         #expect(try rebuilt.store.text(menu, "k99") == "value 99")
+        // The rebuild may have lost records, so the scope waits to be fetched from peers again.
         #expect(rebuilt.journal.awaitsRefill(of: menu))
     }
 }

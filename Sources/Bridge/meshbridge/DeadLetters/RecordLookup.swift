@@ -26,7 +26,8 @@ extension MeshSession {
         }
     }
 
-    /// Only the change feed has a tombstone's timestamp. It scans the scope, so it is read last.
+    /// Only the change feed has a tombstone's timestamp. Reading the feed scans the whole scope, so
+    /// this first checks that a tombstone exists.
     private func tombstone(before write: MappedWrite) async throws -> ReplayHistory.State? {
         let etag = try await site.ask {
             try await KeyVersion.etag(of: write.key, in: write.namespace, site: write.site, at: $0)

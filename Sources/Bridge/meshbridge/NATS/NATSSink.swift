@@ -3,7 +3,8 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Publishes each change feed event to a JetStream stream exactly once.
+/// Publishes each change feed event to a JetStream stream exactly once. Its checkpoints go to the
+/// *journal*, a second stream that also acts as a lock against other instances of this sink.
 ///
 /// Each checkpoint records where the stream ended. After an interruption, the messages beyond that
 /// point are the events that the feed will repeat, so the sink skips them. That works after any

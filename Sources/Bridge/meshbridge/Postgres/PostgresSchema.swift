@@ -77,6 +77,7 @@ struct PostgresSchema {
 
     /// Returns the JSON of a namespace's first and last rows, which the primary key finds at once.
     func sampleValues(of namespace: String) throws -> [String] {
+        // A scope is `NAMESPACE@AUDIENCE`, and 'A' is the character after '@'.
         let ends: [String] = ["ASC", "DESC"].map { order in
             """
             (SELECT value FROM \(table(for: namespace))

@@ -40,7 +40,7 @@ struct Leave: AsyncParsableCommand {
                 ?? "left the mesh without handing over its records")
     }
 
-    /// Warns if this server archives records lost to a revocation or fork. No peer inherits them.
+    /// Warns if this server keeps records discarded by a revocation or fork, as no peer takes them.
     private func confirmLossOfDiscards(_ client: NodeClient) async throws {
         let open: [IncidentView]
         do {

@@ -124,6 +124,7 @@ package final class TextDecoder {
         var index = 0
         while index < limit {
             var value = unit(index)
+            // Combine a high surrogate (0xD800 to 0xDBFF) with a low one (0xDC00 to 0xDFFF).
             if let high = value, high >> 10 == 0x36, let low = unit(index + 2), low >> 10 == 0x37 {
                 value = 0x10000 + ((high & 0x3ff) << 10 | low & 0x3ff)
                 index += 2

@@ -6,9 +6,10 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Keeps each site linked to one partition of the centre, and refers it there from any other.
+/// Keeps each site linked to the partition of the centre that serves it.
 ///
-/// A partition here is a shard: the central servers that hold one range of sites.
+/// A partition here is a shard: the central servers that hold one range of sites. Any other
+/// partition answers a site with a *referral*, the certificates of the servers to dial instead.
 struct Partitions {
     /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referrerTurn: Duration = .seconds(5)
@@ -106,7 +107,8 @@ struct Partitions {
         }
     }
 
-    /// Decides which servers of other sites may be dialled.
+    /// Decides which servers of other sites may be dialled. `isSearching` means that the link to
+    /// the centre has stalled, so that further central servers are tried.
     func dialPolicy(
         links: LinkTable, plan: DialPlan, reliesOnGateway: Bool, isDraining: Bool,
         isSearching: Bool,
@@ -118,7 +120,8 @@ struct Partitions {
         guard !reliesOnGateway, !upstream.isEmpty else { return policy }
         let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
         if linked.isEmpty {
-            // The seed that last led to a revoked server may be the only route to the others.
+            // Bypass former central servers: a seed address that last led to a revoked server may
+            // be the only route to the remaining servers.
             policy.bypassed = Set(centres.keys).subtracting(map.partitions.flatMap(\.servers))
         } else if isSearching {
             policy.bypassed = Set(linked)
@@ -144,7 +147,7 @@ struct Partitions {
         }
         var wanted: Set<NodeID> = Set(serving(home).map(\.node))
         wanted.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
-        // Its partition may have been split while this site was offline.
+        // This site's partition may have split while the site was offline, so ask for a referral.
         let all: [NodeID] = map.partitions.flatMap(\.servers)
         let turn = Int(clamping: now.nanoseconds / Self.referrerTurn.nanoseconds)
         wanted.insert(all[(abs(turn) + Int(SiteRange.slot(of: home))) % all.count])

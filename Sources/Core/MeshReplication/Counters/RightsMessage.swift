@@ -37,7 +37,7 @@ package struct RightsMessage: Hashable, Sendable {
     }
 }
 
-/// A request for rights whose holder is not linked to the server that needs them.
+/// A relayed request, for when the `holder` of rights has no link to the `receiver` who needs them.
 package struct RoutedRightsMessage: Hashable, Sendable {
     /// How many servers may pass a request on.
     package static let hopsMax: UInt8 = 8

@@ -4,8 +4,10 @@ package import MeshCore
 
 /// Sums the cells (per-node subtotals) of a counter that can no longer change, to save work.
 ///
-/// A cell is full after 64 writer generations, and its server then starts another. A full cell that
-/// no other cell refers to is *settled*: it adds only constants to the value and the rights.
+/// A cell has one entry for each writer generation, a period in which the node appends to the same
+/// logs. It is full at 64 entries, and its node then starts another. A full cell is *settled* if no
+/// other cell mentions its generations or increments. It then adds only constants to the counter's
+/// value and to the rights, which say how much each node may subtract.
 package struct SettledCells: Sendable {
     /// The indices of the settled cells among those that were summed.
     package private(set) var indices: [Int] = []
@@ -62,7 +64,7 @@ package struct SettledCells: Sendable {
             sums.first { $0.node == node }?.cell
             ?? CounterCell([CounterCell.Entry(generation: cell.entries[0].generation)])
         for entry in cell.entries {
-            // Bounded: both are below 2^53.
+            // Bounded: each total is below 2^53 in magnitude, so their sum fits in an `Int64`.
             sum.entries[0].total += entry.total
             for transfer in entry.transfers { sum.entries[0].transfer(transfer) }
             guard abs(sum.entries[0].total) <= limit,

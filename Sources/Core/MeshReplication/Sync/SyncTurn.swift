@@ -35,7 +35,7 @@ package struct SyncTurn: Hashable, Sendable {
 
 /// One part of a turn. Hashes are the first 48 bits under the link's salt.
 package enum SyncPart: Hashable, Sendable {
-    /// The hash over all scopes of a window that both ends hold.
+    /// One hash over the window, which is the subset of shared scopes that this round compares.
     case summary([UInt8], SyncWindow)
     /// The summary matched. The bytes prove that the sender has computed the same roots.
     case inSync([UInt8])
@@ -48,12 +48,12 @@ package enum SyncPart: Hashable, Sendable {
     case branches(scope: Int, path: AuthorTrie.Path, [UInt64])
     /// Hashes of the children of subtrees of one author's tree.
     case subtrees(scope: Int, author: UInt64, level: Int, [SubtreeEntry])
-    /// The live sequences of leaves that differ.
+    /// For each Merkle leaf that differs, the sequence numbers of the sender's live records.
     case leaves(scope: Int, author: UInt64, [LeafEntry])
     /// The sequence numbers of the records that the sender requests.
     case requests(scope: Int, author: UInt64, [LeafEntry])
 
-    /// The number of the scope that it is about, if it is about one.
+    /// The index of the part's scope; nil if the part does not concern a single scope.
     var scopeNumber: Int? {
         switch self {
         case .summary, .inSync, .scopes: nil
@@ -183,7 +183,7 @@ extension SyncPart {
         writer.count(entries.count)
         var next: UInt64 = 0
         for entry in entries {
-            // Bounded: entries ascend, also those that answer a decoded part.
+            // Bounded: leaves strictly ascend, even in a reply to a peer, so `next <= entry.leaf`.
             writer.varint(entry.leaf - next)
             next = entry.leaf + 1
             entry.bits.encode(to: &writer)

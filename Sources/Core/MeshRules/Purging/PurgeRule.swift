@@ -4,10 +4,10 @@ internal import MeshCore
 package import MeshReplication
 package import MeshTrust
 
-/// Applies a namespace's retention policies, at one point in time, to listed records.
+/// Decides whether and when this server removes a *listed* record, under its namespace's retention.
 ///
-/// The centre publishes purge lists of obsolete records. Each server uses this rule to decide
-/// whether and when it removes them. See the article `Purging`.
+/// A record is listed if it is in a purge list, in which the centre names obsolete records. A list
+/// is *lost* when the central server that wrote it is revoked. See the article `Purging`.
 package struct PurgeRule: Sendable {
     /// What becomes of a stored record.
     package enum Action: Sendable {
@@ -23,7 +23,8 @@ package struct PurgeRule: Sendable {
 
     /// The retention of the newest policy.
     package let retention: Retention
-    /// Whether any policy had a retention. Tombstones may be gone since, so lists stay in force.
+    /// Whether any policy, even a replaced one, had a retention. Tombstones may have been purged
+    /// under that policy, so lists must stay in force or deleted values would return.
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
@@ -91,7 +92,9 @@ package struct PurgeRule: Sendable {
         return age(of: row) >= grace ? .remove : nil
     }
 
-    /// Whether to delay a recent list, because the successors of its records may still be missing.
+    /// Whether to delay a recent list because this server knows fewer records than the list's
+    /// author did, and so may lack the versions that replace the listed ones. An arrival time more
+    /// than a minute in the future does not count as recent.
     package func mustWait(for list: PurgeList, arrived: FeedPosition, knownCount: UInt64) -> Bool {
         retention != .dropped && knownCount < list.knownCount
             && arrived <= FeedPosition(at: now + 60_000)
@@ -114,7 +117,7 @@ package struct PurgeRule: Sendable {
     /// The time since a row arrived or was superseded here.
     package func age(of row: StoredRow) -> Duration { age(of: row.held.record, at: row.position) }
 
-    /// The time since a position was given to a record.
+    /// The time since a record got this position in the change feed.
     package func age(of record: Record, at position: FeedPosition) -> Duration {
         guard FeedTimeline.isAhead(position, of: now) else { return position.age(at: now) }
         return timeline?.age(of: position, at: now) ?? age(of: record)

@@ -32,7 +32,8 @@ struct NeighbourRequest {
             guard let carried = RequestInfo(record.extensions) else { continue }
             let name: String = RequestIdentity.neighbourEntry(carried.id, in: header.scope)
             if work.idempotencyEntry(name) != nil { continue }
-            // Only a fingerprint identifies a request for fields. The records show just the result.
+            // Where objects merge by field, the records show only the result of a write. Such a
+            // request can be recognised only by the hash of its content, which `trace` holds.
             let trace: RequestTrace? = traces[carried.id]
             if hasFields, trace == nil { continue }
             requests[

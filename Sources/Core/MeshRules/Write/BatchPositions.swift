@@ -8,7 +8,8 @@ package struct BatchPositions: Sendable {
     /// Attributes a refusal to one of the writes, if that has a position.
     package func attribute(_ refusal: WriteRefusal, toWrite index: Int) -> WriteRefusal {
         guard indexes.indices.contains(index) else { return refusal }
-        // A shortage stays unwrapped, because the server acts on it before a client sees it.
+        // A refused decrement is not wrapped in `inBatch`, because the server must recognise it and
+        // ask its peers for the right to subtract more, before it responds to the client.
         guard case .floor(var shortage) = refusal else { return .inBatch(indexes[index], refusal) }
         shortage.batchIndex = indexes[index]
         return .floor(shortage)

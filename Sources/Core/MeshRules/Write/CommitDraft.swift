@@ -10,7 +10,7 @@ struct CommitDraft {
     let policy: PolicyID
     /// The sequence number of the first record.
     let first: UInt64
-    /// The generation's lineage if this is the first commit of the log, otherwise empty.
+    /// In a log's first commit, how much of this node's earlier logs was known; otherwise empty.
     let inherits: [Inheritance]
 
     private var records: [[UInt8]] = []
@@ -55,7 +55,7 @@ struct CommitDraft {
     /// Leaves a superseded version out of the message to peers, if it belongs to this commit.
     mutating func omit(_ version: HeldVersion) {
         guard version.dot.author == log.author, version.dot.sequence >= first else { return }
-        // Bounded: the guard admits only the sequence numbers of this draft.
+        // Bounded: the guard ensures `sequence >= first`, and the log ends within this draft.
         omitted[Int(version.dot.sequence - first)] = version.id
     }
 

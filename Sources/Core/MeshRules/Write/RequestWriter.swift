@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Applies a client's request atomically, and stores its receipts for a retry.
+/// Applies a client's request atomically, and stores each write's result (*receipt*) for a retry. A
+/// *part* is the request's writes to one scope. A *neighbour* is a server with the same clients.
 struct RequestWriter {
     private enum PartPlan {
         /// This server or a neighbour has applied the part before.
@@ -218,7 +219,9 @@ struct RequestWriter {
             var cell: CounterCell = cells.next(
                 of: name, adding: increment, succession: plan.succession, by: dot.author, in: work
             )
-            // If the cell cannot list the transfers, the rights stay here until they are requested.
+            // The cell is this server's subtotal of the counter. It also lists the rights to
+            // subtract that are given to other servers. If those transfers do not fit in the cell,
+            // this server keeps the rights until a peer requests them.
             let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
             if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
             let hasFloor: Bool? =

@@ -16,8 +16,9 @@ package struct SeriesAllocator {
     package static let headerKey: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
-    /// The stored form of both kinds of entry. In the header, `owner` is the database's copy ID and
-    /// `count` the number of series. In a series, they are the header's `id` and the last number.
+    /// The stored form of both kinds of entry. In the header, `owner` is `copyID`, which differs
+    /// between a database and a copy of it, and `count` is the number of series. In a series,
+    /// `owner` is the header's `id`, and `count` is the last number issued.
     private struct Tally {
         let owner: UInt64
         let id: UInt64
@@ -51,6 +52,7 @@ package struct SeriesAllocator {
         reads.metadata.formUnion([headerKey, metadataKey(of: series, in: scope)])
     }
 
+    /// Overwrites the header with an undecodable value, so that it gets a new id.
     static func endAllSeries(in work: inout Workspace) { work.setMetadata(headerKey, to: [0]) }
 
     package static func hash(_ text: String) -> UInt64 {
@@ -102,7 +104,7 @@ package struct SeriesAllocator {
             .contains { number.series.hasSuffix($0.run) && number.number <= $0.count }
     }
 
-    /// A series that has ended keeps its last number, because its duplicates may arrive later.
+    /// Where an ended series keeps its last number, so that a late duplicate is still recognised.
     private static func metadataKey(ofRun run: String) -> String { "\(headerKey)-ended/\(run)" }
 
     private static func stored(_ metadataKey: String, in work: Workspace) -> Tally? {

@@ -27,9 +27,9 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case amount(String)
     /// An increment would overflow the counter.
     case counterFull(String)
-    /// A decrement with a floor exceeds the counter's value, or this server's rights to it.
+    /// A decrement that must not go below zero exceeds the counter's value or this server's rights.
     case floor(FloorShortage)
-    /// This server has promised never to apply the request.
+    /// This server has promised never to apply the request, so that its refusal is final.
     case fenced(RequestFence.Reason)
     case outcomeUnknown(UnknownOutcome)
     /// The writer generation that the request requires has ended.

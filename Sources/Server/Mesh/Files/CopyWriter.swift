@@ -6,8 +6,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Writes one copy of a file's content: a marker record, which says whether the upload is still
-/// open, and one record for each chunk. Call it on a reader thread.
+/// Writes the records of one attempt to upload a file (a *copy*): a marker that says whether the
+/// upload is still open, and one record for each chunk. Call it on a reader thread.
 struct CopyWriter: Sendable {
     /// Other writes wait for the transaction in progress, so few chunks are queued at a time.
     private static let chunksInFlight: Int = 8

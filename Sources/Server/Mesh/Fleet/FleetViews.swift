@@ -25,7 +25,7 @@ extension HealthView {
 }
 
 extension [ChannelHealth] {
-    /// `ok`, `failed`, or the fraction of settled channels, such as `2/3`; nil without channels.
+    /// `ok`, `failed`, or the fraction of channels with no work due, such as `2/3`; nil if empty.
     fileprivate var summary: String? {
         if isEmpty { return nil }
         if contains(where: { $0.state == .failed }) { return "failed" }
@@ -104,7 +104,7 @@ extension AddressView {
 
 extension WhyView {
     init(_ subject: String, _ cause: HealthIssue, addresses: [AddressView] = []) {
-        // The released codes are coarser than the issue codes.
+        // The API's codes must stay stable, so several issue codes map to each of them.
         let code: StableCode<WhyView> =
             switch cause.code {
             case .inSync: .inStep

@@ -9,7 +9,7 @@ internal import MeshStore
 ///
 /// In a namespace that has records per site, a `site` of nil means this node's site.
 public struct RecordService: Sendable {
-    /// Manages the servers' shares of bounded counters.
+    /// Manages the rights, which say how much each server may subtract from a bounded counter.
     public let rights: RightsService
     package let writer: RecordWriter
     package let incidents: IncidentService

@@ -13,21 +13,21 @@ enum Placement: Sendable {
     /// Like `partial`, but only the handler can tell which namespaces it reads. It must refuse or
     /// mark a result that `Call.omission` affects.
     case checkedByHandler
-    /// This server, because the route is about it alone. Other shards may not forward it.
+    /// This server, which is the route's only subject. Other shards may not forward the request.
     case local
     /// This server, or a server of the shard that the request selects.
     case selected
-    /// This server, because every shard holds the same. Other shards may not forward it.
+    /// This server, because every shard has the data. Other shards may not forward the request.
     case replicated
     /// This server responds for its own site if the request names none. `*` acts like `partial`.
     case site
-    /// The owner of the site in the scope that the path names.
+    /// The shard that owns the site of the scope in the path.
     case scope
-    /// The owner of the server that the path names. Every shard knows the central servers, so
-    /// this server answers for those, and one can be revoked while it is down.
+    /// The shard that owns the site of the server in the path. For a central server, the receiving
+    /// server responds itself, so that a central server can be revoked while it is down.
     case server
-    /// The owner of the server that the path names, even of a central one. An inquiry is a remote
-    /// diagnostic request, which travels as a record of that server's site.
+    /// Like `server`, but without the exception for central servers. An inquiry is a remote
+    /// diagnostic request, which travels as a record of the target server's site.
     case inquiry
     /// Like `inquiry` for `SITE/NAME`. A bare name is a server of this site, and is handled here.
     case inquiryOrNeighbour

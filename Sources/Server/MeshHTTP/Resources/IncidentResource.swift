@@ -15,7 +15,8 @@ enum IncidentResource {
             .GET, "/v1/incidents", summary: "List incidents.", permission: .operatorGrant(.read),
             placement: .gathered { gather in
                 let parts = try await gather.parts(IncidentsView.self)
-                // Take each incident only from the shard that is, or owns, its site.
+                // Take each incident only from the shard that owns its site. Each shard's central
+                // servers also form a site, whose incidents come from that shard.
                 let all: [IncidentView] = parts.byPartition.flatMap { partition, view in
                     view.incidents.filter { incident in
                         let isPartition: Bool = parts.byPartition[incident.site] != nil

@@ -36,7 +36,7 @@ extension BodyLimit {
     static let record = Self(bytes: Record.bodyBytesMax)
     /// JSON escapes and Base64 make a batch longer than its records.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)
-    /// One request of a publication. A body above a client's share of memory could never be read.
+    /// One request that uploads a content release. It must fit in one client's memory quota.
     static let publication = Self(
         bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
 }

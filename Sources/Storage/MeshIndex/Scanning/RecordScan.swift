@@ -15,6 +15,7 @@ struct RecordScan: Sendable {
     private static let batchKeys: Int = 1024
     private static let batchBytes: Int = 256 << 10
 
+    /// The rows that would form the result page, among the records that were read so far.
     private(set) var shortlist: Shortlist
     private(set) var readCount: Int = 0
     /// The remaining scopes. `walk` is reading the first.

@@ -11,8 +11,10 @@ struct RecordBuffer {
     struct Entry {
         let key: [UInt8]
         let byteCount: Int
+        /// The record's position in the change feed, which is the column `arrival`.
         var position: FeedPosition
-        /// When the record was superseded, its quota for undo, and its successor. Nil while live.
+        /// Nil while the record is live. Otherwise the feed position at which it was superseded
+        /// (the column `gone`), the quota under which the old row is retained, and its successor.
         var superseded: (at: FeedPosition, share: UndoShare, by: Dot)?
     }
 
@@ -30,7 +32,7 @@ struct RecordBuffer {
 
     init(_ session: Session) { self.session = session }
 
-    /// Loads rows in one round trip, ahead of their changes.
+    /// Loads rows in one round trip before they change. `OFFSET 0` forces one index lookup each.
     mutating func load(_ slots: [LogSlot]) throws {
         let missing = slots.filter { entries[$0] == nil }
         let rows = try session.queue(

@@ -7,7 +7,11 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Queries for the change feed, counts, forks and certificates. `Schema` explains the tables.
+/// Queries for the change feed, counts, forks and certificates. `Schema` explains the tables. In
+/// the SQL, `arrival` is a row's feed position, `gone` the position at which it was superseded,
+/// `undo` the retention quota that it then counts towards, and `life` a writer generation. The
+/// table `notice` lists removals, `loser` the commits discarded in forks, and `damage` lost
+/// records.
 extension SQLiteSnapshot {
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
         var page = FeedPage(after: position, limit: limit)

@@ -14,6 +14,7 @@ enum PageGap {
         case 10, 13: headerSize = 8  // Leaf pages.
         default: return nil
         }
+        // The header has the number of two-byte cell pointers at 3, and the start of cells at 5.
         let start = headerSize + 2 * page.bigEndian(at: 3, width: 2)
         let end = page.bigEndian(at: 5, width: 2)
         guard start <= end, end <= PageChecksum.offset else { return nil }

@@ -4,8 +4,9 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 
-/// Persists the `PermanentSet`, the records that must outlive their logs, in the local `NoteStore`.
-/// No revocation, fork or rebuild affects that store.
+/// Persists the `PermanentSet`: records such as erasures, which stay in force even if their log is
+/// removed. Each is one *note* in the local `NoteStore`, which no revocation, fork or rebuild
+/// affects.
 struct PermanentNotes {
     let notes: any NoteStore
     /// Encrypts the notes, because an erasure's key hashes would let a reader test guessed keys.
@@ -13,8 +14,8 @@ struct PermanentNotes {
 
     /// Returns the intact entries, and deletes the corrupt ones.
     ///
-    /// - Parameter held: the ids of the records that are known without the notes.
-    /// - Returns: also the number of corrupt notes that are not one of those.
+    /// - Parameter known: the ids of the records that are known without the notes.
+    /// - Returns: the entries, and the number of corrupt notes whose record is not in `known`.
     func load(known: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
         var (entries, lostCount): ([PermanentSet.Entry], Int) = ([], 0)
         for (name, value) in try notes.all(.permanent) {

@@ -36,7 +36,7 @@ package struct PermanentRecords: Sendable {
     }
 
     private func erasures(in scope: Scope) -> [Erasure] {
-        // A server keeps the erasures of other sites only to return them to the centre.
+        // Other sites' erasures are not enforced. They are kept in case the centre loses them.
         if case .site = scope.audience, !store.identity.certificate.allows(.read, scope) {
             return []
         }
@@ -91,7 +91,7 @@ package struct PermanentRecords: Sendable {
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.hasGroupAudience) : [])
             set.markChanged(touched.wholeScopes)
-            // A token revocation may be waiting for its token.
+            // Some token revocations are republished only after their token. See `entry(for:)`.
             set.markChanged(touched.scopes.filter { $0.namespace == AppToken.namespace })
         }
         guard !touched.permanent.isEmpty else { return }
@@ -153,9 +153,10 @@ package struct PermanentRecords: Sendable {
         {
             return nil
         }
-        // A central server endorses copies itself, so it drops a valid endorsement. That exempts a
-        // fleet's worth of copies from the limit on endorsed entries. If the endorser is revoked,
-        // the endorsement stays: the copy counts, and is republished only once its token arrives.
+        // A central server can endorse copies itself, so it drops a valid endorsement, and the
+        // entry escapes the limit on endorsed entries. A revoked endorser may have been stolen, so
+        // its endorsement stays: the entry counts towards the limit, and is republished only once
+        // the token that it revokes has arrived.
         if isCentral, let endorser,
             !store.revoked.contains(endorser)
         {
@@ -164,7 +165,7 @@ package struct PermanentRecords: Sendable {
         return entry
     }
 
-    /// A retired endorsement invalidates only a record that has never arrived in its own log.
+    /// If a key rotation has expelled the endorser, a record known only as a copy is invalid.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
         return entry.record.isValid(under: root)

@@ -3,12 +3,14 @@
 internal import MeshCore
 internal import MeshRules
 
-/// Every record that this server has seen which must outlive its log, such as an erasure or a token
-/// revocation. See `PermanentRecord`.
+/// The known records that stay in force even if their log is removed, such as erasures and token
+/// revocations (see `PermanentRecord`). A record arrives in its author's log, or as a *copy* that
+/// another server has published. Each entry is saved as a *note*, a local and unreplicated row.
 struct PermanentSet {
     struct Entry {
         let record: PermanentRecord
-        /// Where the record first arrived in this server's feed; nil if only a copy has.
+        /// The record's first position in this server's change feed; nil if only a copy has
+        /// arrived.
         let arrival: FeedPosition?
         /// A central server's signature that vouches for the copy of a token revocation.
         var endorsement: RecordCopy.Endorsement?
@@ -20,7 +22,7 @@ struct PermanentSet {
     /// It applies to each site, and to all endorsed entries together, because a stolen central
     /// server can invent sites.
     static let tokenRevocationsMax: Int = 65_536
-    /// A site's limit on entries per endorser, so that a stolen one cannot crowd out the others.
+    /// A site's limit per endorsing server, so that a stolen server cannot crowd out the others.
     static let endorsedAtSiteMax: Int = 4096
     /// One save deletes at most this many notes, because each takes a transaction.
     private static let deletionsPerSave: Int = 64

@@ -5,10 +5,11 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Records locally that this copy of the database has all sales (decrements of bounded counters).
+/// Records locally that this copy of the database has all decrements of bounded counters (*sales*).
 ///
-/// A copied or restored database may lack some, so its server must wait for peers before it spends
-/// counter rights. After a plain restart the stored `CopyIdentity` matches, and it need not wait.
+/// A copied or restored database may lack some decrements, and could subtract the same units again,
+/// so its server must first catch up with its peers. After a plain restart the stored
+/// `CopyIdentity` matches, and the server need not wait.
 package struct CopyNote {
     private static let name: [UInt8] = Array("confirmed".utf8)
 
