@@ -62,7 +62,7 @@ public struct NamespacesView: Codable, Sendable {
 ///
 /// A body is in `text` if it is UTF-8, and otherwise in `base64`. Responses repeat JSON in `value`.
 public struct RecordView: Codable, Sendable {
-    /// The scope.
+    /// The namespace and its audience, such as `orders@site/s1`.
     public var scope: String
     /// The key.
     public var key: String
@@ -102,11 +102,11 @@ public struct RecordView: Codable, Sendable {
     public var numbers: [ReceiptNumber]?
     /// In the feed: the record whose arrival caused the change, as `AUTHOR/LIFE/SEQUENCE`.
     public var cause: String?
-    /// In the feed: `expired` or `erased` if that, and no client, has removed the key.
+    /// In the feed: `expired` or `erased` if expiry or an operator's erasure removed the key.
     public var removal: String?
     /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
     public var expires: String?
-    /// Has `write(to:)` repeat `text`, which must be valid JSON, as `value`.
+    /// Whether `text` is valid JSON that `write(to:)` should also emit as the member `value`.
     package var isJSON = false
 
     private enum CodingKeys: String, CodingKey {
@@ -188,7 +188,7 @@ public struct RecordsView: Codable, Sendable {
 
 /// A key with conflicting values from concurrent writes.
 public struct ConflictView: Codable, Sendable {
-    /// The scope.
+    /// The namespace and its audience, such as `orders@site/s1`.
     public var scope: String
     /// The key.
     public var key: String

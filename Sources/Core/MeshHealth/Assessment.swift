@@ -23,10 +23,11 @@ package struct Assessment: Sendable {
 
     package var own: ServerHealth { local.health }
 
-    /// The assessment of any server. One that is no member any more has no issues.
+    /// The assessment of any server. A former member has no issues.
     package func health(of server: ServerFacts) -> ServerHealth {
         let health: ServerHealth = findings(about: server)
-        // A linked neighbour shares this server's outage, or it would relay to the centre.
+        // If this server cannot reach the centre, neither can a linked server of its site, which
+        // would otherwise relay the traffic. So report the partition for that server too.
         guard server.isMember, server.isLinked, facts.isNeighbour(server), !server.isCentral,
             let partition = local.partition(isStrict: false, of: server.name)
         else { return health }

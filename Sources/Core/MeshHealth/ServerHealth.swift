@@ -3,7 +3,7 @@
 package import MeshEngine
 internal import MeshMembership
 
-/// One part of a server that is compared with what it should be. Raw values are part of the API.
+/// An aspect of a server's health that is assessed separately. Raw values are part of the API.
 package enum HealthCheck: String, CaseIterable, Sendable {
     case link, records, content, clock, certificate, identity, disk, version, backup
 }
@@ -19,11 +19,11 @@ package enum HealthState: String, Sendable {
 }
 
 package struct ServerHealth: Sendable {
-    /// Its state, its lag and its last report, corrected by what the rules have found.
+    /// The server's state, lag and last report, corrected by the findings of the health rules.
     package let status: ObservedServer
     /// The likely root cause comes first.
     package let issues: [HealthIssue]
-    /// Its content channels; empty if this server cannot see them.
+    /// The state of the server's content channels; empty if the assessing server cannot see them.
     package let channels: [ChannelHealth]
     /// The checks for which there is no recent evidence.
     let unproven: Set<HealthCheck>
@@ -31,7 +31,7 @@ package struct ServerHealth: Sendable {
     /// The worst state of its checks.
     package var state: HealthState { HealthState(issues) }
 
-    /// Whether it is `unknown` only because it has just appeared, which is no cause for an alarm.
+    /// Whether the state is `unknown` only because the server has just appeared, which is normal.
     var awaitsFirstEvidence: Bool {
         guard status.state == .alive, let uptime: Duration = status.inStateFor else {
             return false

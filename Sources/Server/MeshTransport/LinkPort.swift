@@ -46,7 +46,7 @@ package final class LinkPort: Sendable {
         /// Handshake results by channel, because a route's addresses are tried in parallel.
         let results = AsyncStream.makeStream(of: (ObjectIdentifier, DialError?).self)
 
-        /// Identifies the server at the far end, whose secret epochs are tried in turn.
+        /// Identifies the remote server, for which versions (epochs) of the mesh secret are tried.
         var peerKey: Address { isProxied ? address : route.key }
     }
 

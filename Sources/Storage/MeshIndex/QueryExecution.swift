@@ -17,8 +17,9 @@ extension FieldIndex {
         return try translatingErrors(in: query.namespace) { try find(query, timeout) }
     }
 
-    /// Runs a query that permits a scan: from an index if one fits, and otherwise for one time
-    /// slice. An index is read on the caller's thread, so that a long count delays no scan.
+    /// Runs a query from an index if one fits, and otherwise scans records for one time slice.
+    /// Scans share one thread. An index is read on the caller's thread, so that a slow indexed
+    /// query does not hold up the scans.
     ///
     /// - Parameter mayUseIndex: false if the caller may read only some keys, because the
     ///   warnings of an index describe all records.

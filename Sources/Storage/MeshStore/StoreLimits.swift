@@ -14,12 +14,13 @@ package enum StoreLimits {
     package static let idempotencyKeys = 250_000
     /// Sequence numbers that one read for a peer looks up.
     static let dotsPerRead = 4096
-    /// Headers that one read for a peer adds to prove the length of other logs. One record may
-    /// refer to this many logs.
+    /// Signed commit headers that one read for a peer adds, to prove that the positions in other
+    /// logs to which its records refer exist. One record may refer to this many logs.
     static let evidencePerRead = Context.entriesMax
     /// Commits that one read for a peer examines.
     static let commitsPerRead = 256
-    /// Losing fork commits that one read for their author examines.
+    /// Commits that one read examines to return to their author, because they lost against another
+    /// commit that the author signed for the same sequence number.
     static let losersPerRead = 16
     /// Records after which a scrub step ends, regardless of the number of commits.
     package static let recordsPerScrub = 256
@@ -27,7 +28,8 @@ package enum StoreLimits {
     static let checkpointLogs = 4096
     /// Logs that a checkpoint lists individually if it cannot list all.
     static let checkpointLogsListed = 96
-    /// Unread records per log after a consumer's failover. Beyond this it must list them again.
+    /// Unread records per log with which a feed consumer can resume at another server. A consumer
+    /// that is further behind must list the records again.
     static let changesResumed = 10_000
     /// Keys that a list loads in one read.
     static let keysPerRead = 32
@@ -37,7 +39,7 @@ package enum StoreLimits {
     static let statesPerConflictScan = 500
     /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
-    /// Changed leaves above which the digests are brought up to date in the background.
+    /// Changed Merkle tree leaves above which the digests are updated in the background.
     package static let dirtyLeaves = 512
     /// Feed epochs that are remembered, one per start. Older cursors cannot resume.
     package static let epochs = 1024

@@ -10,6 +10,7 @@ import Testing
 /// The servers of a site switch to a new release of content together. Here one server has version 4
 /// ready, and decides from its neighbours' statuses: their active version, target and phase.
 @Suite struct `A server that has downloaded a release` {
+    /// For example, `status(2, 4, .fetching)` serves version 2 and is downloading version 4.
     private func status(
         _ active: UInt64, _ target: UInt64, _ phase: ChannelProgress.Phase
     ) -> ChannelProgress {
@@ -19,6 +20,9 @@ import Testing
             totalBytes: 2, reason: phase == .failed ? "no room" : "")
     }
 
+    /// Whether the server activates version 4 after having it for the duration `ready`. A nil
+    /// neighbour has reported no status. The server waits up to 60 seconds for a neighbour that is
+    /// downloading version 4, and 10 seconds for one whose status does not mention it.
     private func isDue(
         _ neighbours: [ChannelProgress?], ready: Duration = .seconds(1), at time: String = "",
         clock: String = "2026-11-24T10:00"

@@ -34,6 +34,8 @@ struct EngineHarness {
 
     mutating func step(_ input: Input) -> [Effect] { engine.step(input, at: now) }
 
+    /// Establishes a link. `dialled` is true if the engine opened it. Only the default host, `h`,
+    /// counts as being on the LAN where the engine discovers peers.
     mutating func link(
         _ peer: Certificate, dialled: Bool, host: String = "h", wireVersion: UInt8 = 1
     ) -> (LinkID, [Effect]) {
@@ -64,7 +66,8 @@ struct EngineHarness {
             step(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
     }
 
-    /// Responds to a turn in place of the store. A count of zero means that both ends are in sync.
+    /// Supplies the store's result for one step of an anti-entropy round. `count` is the number of
+    /// records that the peer lacks, and zero means that both ends are in sync.
     mutating func finish(_ session: SyncSession, on id: LinkID, peerLacks count: UInt64) {
         var outcome = SyncSession.Outcome()
         (outcome.theyLack, outcome.isInSync) = (count, count == 0)

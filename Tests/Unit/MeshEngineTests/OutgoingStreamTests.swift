@@ -39,6 +39,7 @@ import Testing
         var outbox = Outbox()
         let many = ["a@all", "b@all", "c@all", "d@all"].map { stream($0) }
         let dropped = [outbox.add(many, limit: 3), outbox.add(many, limit: 3)]
+        // Three of the first four streams fit. The outbox is then full, and drops the next four.
         #expect(dropped == [1, 4])
         let next = outbox.next { $0.scope != Scope("c@all") }
         #expect(next.stream?.scope == Scope("c@all"))
@@ -47,8 +48,9 @@ import Testing
     }
 }
 
-/// If an author signs two commits for one sequence number, one loses. Losing commits are sent back
-/// to the author in pages, so that it can write their records again.
+/// If an author signs two commits for one sequence number (a fork), one loses. Losing commits are
+/// sent back to the author in pages, so that it can write their records again. A ping follows the
+/// last page, so the peer's pong confirms that every page has arrived.
 @Suite struct `A stream of commits that lost a fork` {
     @Test func `resumes from its cursor, and ends when a pong confirms it`() {
         var stream = LosingCommitStream()

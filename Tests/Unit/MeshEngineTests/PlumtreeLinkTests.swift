@@ -20,15 +20,19 @@ private func value(_ result: Bool) -> Bool { result }
     @Test func `is grafted only if an announced commit is overdue`() {
         var link = PlumtreeLink()
         var seen = SeenLogs(limit: 4)
+        // `prune` and `graft` return whether to send the peer the message of that name.
         #expect(value(link.prune()))
         #expect(!value(link.prune()))
         #expect(value(link.announced(log, through: 5, due: late, limit: 1)))
+        // The limit allows one pending announcement, so the second is refused.
         #expect(!value(link.announced(log, through: 6, due: late, limit: 1)))
+        // The announced commit is not overdue until `late`.
         #expect(!value(link.graft(seen, now: start)))
         #expect(value(link.graft(seen, now: late)))
         #expect(value(link.prune()), "a grafted link can be pruned again")
         #expect(value(link.announced(log, through: 5, due: late, limit: 1)))
         #expect(value(seen.note(log, through: 5)))
+        // This time the commit has arrived over another link.
         #expect(!value(link.graft(seen, now: late)))
     }
 
@@ -47,6 +51,7 @@ private func value(_ result: Bool) -> Bool { result }
         #expect(value(seen.note(log, through: 5)))
         #expect(value(seen.note(log, through: 3)))
         #expect(seen.has(log, through: 5))
+        // `note` returns false if it had to clear the table.
         #expect(!value(seen.note(other, through: 1)))
         #expect(!seen.has(log, through: 1))
     }

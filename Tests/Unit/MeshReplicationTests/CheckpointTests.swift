@@ -7,7 +7,8 @@ import MeshTesting
 import Testing
 
 /// A checkpoint records how far a change-feed consumer has read each log. If there are too many
-/// logs to list, it stores checksums of hash buckets, which the next server matches with its logs.
+/// logs to list, it hashes them into buckets and stores a checksum for each bucket. The server at
+/// which the consumer resumes expands the checkpoint by matching the checksums with its own logs.
 @Suite struct `A feed checkpoint with logs compacted into checksums` {
     private let orders = Scope("orders@site/s1")!
     private let node: NodeID = TestMesh.bytes(1, 1)
@@ -16,6 +17,7 @@ import Testing
         LogName(scope: orders, author: Author(node: node, generation: WriterGeneration(generation)))
     }
 
+    /// An arbitrary position and commit ID for the log of a writer generation.
     private func progress(_ generation: UInt64) -> Checkpoint.DeliveredPrefix {
         Checkpoint.DeliveredPrefix(
             through: generation, commit: TestMesh.bytes(UInt8(generation % 251), 7))
@@ -37,6 +39,7 @@ import Testing
     {
         let generations = Array<UInt64>(1...300)
         let full = checkpoint(generations)
+        // 300 logs are too many to list individually.
         #expect(full.encoded == nil)
         let compact = try #require(full.compacting(generations.map(log), salt: 5).encoded)
         let decoded = try Checkpoint(decoding: compact)
@@ -52,6 +55,7 @@ import Testing
         let generations = (1...UInt64(20_000)).lazy.filter { generation in
             var writer = WireWriter()
             writer.author(Author(node: node, generation: WriterGeneration(generation)))
+            // Keep the authors whose hashes begin with five zero bits, so that they share a bucket.
             return Blake2b.hash(writer.bytes).array[0] < 8
         }.prefix(300)
         #expect(

@@ -10,7 +10,8 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 
 /// Each scope's number of live records is stored in the table `meta`, to avoid a scan. The fixture
-/// has 20 records. Deleting a row behind the store shows whether it reads that total or recounts.
+/// has 20 records. After a test deletes a row with raw SQL, a count of 20 shows that the store has
+/// read the total, whereas a recount would give 19.
 @Suite struct `The count of a scope's records` {
     private let mesh: TestMesh
     private let identity: DataDirectory.Identity
@@ -53,10 +54,11 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await liveCount(after: "DELETE FROM meta WHERE name LIKE 'live %'") == 20)
     }
 
-    @Test func `is unchanged when a new record replaces a corrupt row with its dot`()
+    @Test func `is unchanged when a new record replaces a corrupt row at the same log position`()
         async throws
     {
-        // Give a row the dot of the next write: sequence number 1 of the next author.
+        // Give a row the author and sequence number of the next write. The reopened store writes as
+        // a new author, starting at sequence number 1.
         let count = try await liveCount(
             after: """
                 UPDATE record SET author = (SELECT max(id) + 1 FROM author), sequence = 1

@@ -31,6 +31,7 @@ import Testing
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
         try SQLiteNotes(path: file.path).put(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
+        // Zero the first 512 bytes of the second page, which holds the table.
         bytes.resetBytes(in: 4096..<4608)
         try bytes.write(to: file)
         let notes = try SQLiteNotes(path: file.path)
@@ -54,6 +55,7 @@ import Testing
         var events: [StorageEvent] = []
         let notes = try SQLiteNotes(path: file.path, on: LocalDisk()) { events.append($0) }
         let names = try notes.all(.address).map(\.name)
+        // Only the rows of one page are lost, and a page holds about 20 of the 200.
         #expect(names.first == [0] && names.last == [199] && (175..<200).contains(names.count))
         #expect(try notes.all(.deposit).map(\.value) == [[2]])
         #expect(events.count == 1 && notes.replacementFailure == nil)
@@ -62,10 +64,11 @@ import Testing
         #expect(keptRows == .success(names.count + 1))
     }
 
-    @Test func `are not salvaged as empty if the file fails to open for another cause`() throws {
+    @Test func `throw instead of salvaging no rows if the error is not corruption`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         #expect(throws: (any Error).self) {
+            // The path is a directory, which SQLite cannot open.
             try NotesFile(path: mesh.directory, disk: LocalDisk()).readableRows()
         }
     }
@@ -75,6 +78,7 @@ import Testing
         defer { withExtendedLifetime(mesh) {} }
         let path = mesh.directory + "/notes"
         try Data(repeating: 7, count: 8192).write(to: URL(fileURLWithPath: path))
+        // A directory occupies the path of the replacement file.
         try FileManager.default.createDirectory(
             atPath: path + "-new/obstacle", withIntermediateDirectories: true)
         let notes = try SQLiteNotes(path: path)

@@ -7,7 +7,8 @@ import MeshTesting
 import MeshTrust
 
 /// Generates the test vectors for certificates that need an operator's approval: with a valid
-/// approval, without one and with invalid ones. The files' descriptions call it the "word".
+/// approval, without one and with invalid ones. An approval is a signature by the enrolment key
+/// that is appended to the certificate. In the vectors' descriptions, "word" means that approval.
 enum ApprovalVectors {
     static func write(_ mesh: TestMesh) throws {
         func write(_ name: String, _ expect: String, _ bytes: [UInt8], _ text: String) throws {

@@ -5,6 +5,7 @@ import MeshClient
 
 /// A change, as a row of a sink's table. It is a class because an event is costly to copy.
 final class PostgresRow {
+    /// The columns. `life` is the author's writer generation, within which `sequence` counts.
     static let definition = """
         scope text COLLATE "C" NOT NULL, key text COLLATE "C" NOT NULL,
         entry text COLLATE "C" NOT NULL, id text NOT NULL, namespace text NOT NULL, site text,

@@ -76,7 +76,8 @@ actor PostgresSink: CheckpointingSink {
         let created = try schema.create()
         let progress = try PostgresProgress(schema: schema, owner: owner)
         try progress.reconcile(createdTables: created)
-        // Commit the new filenodes only after the loss is reported, so that no crash can hide it.
+        // A TRUNCATE is detected by a change of the table's file (its filenode). Commit the new
+        // filenodes only after the loss is reported, so that no crash can hide the loss.
         if let gap = try progress.detectTruncation(), !exchange(&isTruncationReported, with: true) {
             throw gap
         }

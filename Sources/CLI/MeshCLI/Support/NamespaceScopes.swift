@@ -56,8 +56,9 @@ struct NamespaceScopes {
         return Int(clamping: Console.saturatingSum(included.map { UInt64(clamping: $0.records) }))
     }
 
-    /// Whether other shards hold part of the namespace. Version 0.2.0 does not flag its digests as
-    /// partial, so this requests the conflicts, which it does flag and the same token may read.
+    /// Whether other shards hold part of the namespace. A server of version 0.2.0 marks a list of
+    /// conflicts as partial, but not its digests. So this requests the conflicts, which need no
+    /// further permission, and looks only at that mark.
     private static func isSharded(_ namespace: String, at client: NodeClient) async throws -> Bool {
         let mark: Mark = Mark()
         var client: NodeClient = client.quiet

@@ -23,6 +23,7 @@ struct CalendarDate: Equatable {
     init?(year: Int, month: Int, day: Int) {
         guard (1...9999).contains(year), (1...12).contains(month) else { return nil }
         let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
+        // Odd months have 31 days up to July, and even months from August.
         let length = month == 2 ? (isLeap ? 29 : 28) : 30 + (month + month / 8) % 2
         guard (1...length).contains(day) else { return nil }
         (self.year, self.month, self.day) = (year, month, day)
@@ -47,7 +48,7 @@ struct CalendarDate: Equatable {
         guard text.count == 5, text.allSatisfy(\.isDigit), let days = Int(text.string),
             days >= 10_000
         else { return nil }
-        self.init(daysSince1970: days - 25_569)
+        self.init(daysSince1970: days - 25_569)  // Day 25,569 is 1 January 1970.
     }
 
     var iso: String { "\(padded(year, to: 4))-\(padded(month))-\(padded(day))" }
@@ -90,7 +91,7 @@ struct DateText {
             guard first == separator || namedPart != nil else { return nil }
         }
         guard namedPart != nil || "./-".utf8.contains(separator) else { return nil }
-        // 1.2.10 is a version.
+        // Text with dots (0x2e) such as 1.2.10 is more likely a version number than a date.
         if !isDeclared, separator == 0x2e, hasShortYear, parts.contains(where: { $0.digits == 1 }) {
             return nil
         }

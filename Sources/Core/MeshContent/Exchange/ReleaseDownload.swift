@@ -22,6 +22,8 @@ struct ReleaseDownload {
     var missing = 0
     /// The index at which the search for missing chunks resumes.
     var cursor = 0
+    /// For each chunk that can be sent as a patch: the consecutive changed chunks that include it
+    /// (`run`), and the chunks of the old release against which they are patched (`base`).
     var bases: [Int: (run: [Int], base: [Int])] = [:]
     /// The chunks that have arrived since the last announcement to peers.
     var unannounced: [Int] = []

@@ -3,7 +3,8 @@
 package import MeshCore
 package import MeshTrust
 
-/// An event that `ContentRollout` reacts to.
+/// An event that `ContentRollout` reacts to. A rollout delivers a release (a version of a channel's
+/// files, listed in a manifest) in stages, each of which is a set of sites.
 package enum RolloutInput: Sendable {
     /// Records arrived. The whole batch is applied before any decision is made.
     case records([RolloutRecord])
@@ -95,7 +96,8 @@ package struct RolloutMember: Sendable {
     package let groups: [String]
     /// Whether it may open stages. Such a server also receives the releases of every audience.
     package let isCoordinator: Bool
-    /// Whether it belongs to a shard of the centre, and so supplies sites of earlier stages.
+    /// Whether the server belongs to a shard of the centre. Such a server downloads a release
+    /// before its own stage opens, to pass the files on to the sites of earlier stages.
     let isShard: Bool
 
     package init(
@@ -151,7 +153,7 @@ package struct StoredChannel: Sendable {
     package var manifests: Set<Digest> = []
     /// The damage that an earlier process found and did not repair.
     package var damage: [Digest: ContentDamage] = [:]
-    /// The markers that earlier processes wrote.
+    /// What earlier processes recorded about releases, such as which one failed its health check.
     package var markers: [RolloutMarker: ReleaseNumber] = [:]
 
     package init() {}

@@ -3,13 +3,14 @@
 internal import MeshCore
 internal import MeshMembership
 
-/// Whether this server can carry its site's traffic. Neighbours elect the gateway by the result.
+/// Tracks whether this server can be its site's gateway, which carries the traffic to other sites.
+/// The site's other servers (neighbours) use the announced state to elect the gateway.
 ///
 /// A gateway forwards only what it has stored, so it needs a working store as well as a link.
 struct Uplink {
-    /// A gateway that has had no link for this long lets a neighbour try.
+    /// A gateway without a link for this long reports a failure, so that a neighbour takes over.
     private static let linkTimeout: Duration = .seconds(3)
-    /// A store that takes longer for a peer's records is the site's bottleneck.
+    /// The store counts as failed if it takes longer than this to save a peer's records.
     private static let storeTimeout: Duration = .seconds(15)
 
     private var storeHoldDown: HoldDown = HoldDown()
@@ -23,7 +24,7 @@ struct Uplink {
 
     func isStoreWorking(now: Instant) -> Bool { storeHoldDown.isOver(now: now) }
 
-    /// Whether a server that lost the role for want of a link may try to get it back.
+    /// Whether a server that stopped being the gateway because it had no link may try again.
     func mayReclaim(now: Instant) -> Bool {
         isStoreWorking(now: now) && linkHoldDown.isOver(now: now)
     }
@@ -34,8 +35,8 @@ struct Uplink {
 
     mutating func ingestCompleted() { completed += 1 }
 
-    /// Fails a store that works too slowly. A busy store always has a queue, so this times one
-    /// message through it.
+    /// Marks the store as failed if it is too slow. The queue of a busy store is never empty, so
+    /// this measures how long one message takes to pass through the queue.
     mutating func checkIngestDelay(now: Instant) {
         if timed.map({ $0.number <= completed }) ?? true {
             timed = submitted > completed ? (submitted, now) : nil

@@ -7,8 +7,9 @@ internal import MeshTrust
 
 /// Passes a server's LAN addresses through the centre to its neighbours.
 ///
-/// The centre itself sees only the site's NAT. It stores nothing: servers that have not found each
-/// other all link with the centre, and the addresses of the later one reach the earlier one.
+/// The centre sees only the address of the site's NAT, so servers announce their own. It need not
+/// store them: two servers that have not found each other both link with the centre, so the second
+/// server's announcement can be forwarded at once to the first.
 struct AddressExchange {
     private static let firstPause: Duration = .seconds(10)
     private static let longestPause: Duration = .seconds(900)

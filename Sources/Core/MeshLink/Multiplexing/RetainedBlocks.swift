@@ -39,7 +39,7 @@ package struct RetainedBlock: Sendable {
     }
 }
 
-/// The blocks kept for peers between two links. The peer that left first is evicted first.
+/// The blocks kept until each peer reconnects. The peer that disconnected first is evicted first.
 package struct RetainedBlocks: Sendable {
     private var peers: [NodeID: (serial: Int, blocks: [RetainedBlock])] = [:]
     private var serial = 0

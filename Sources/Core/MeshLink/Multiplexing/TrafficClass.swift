@@ -24,8 +24,9 @@ enum TrafficClass: Hashable {
 
     /// Whether an ordered message must also wait for all records queued before it.
     ///
-    /// An anti-entropy round starts and ends behind them, or it would request them again. Its other
-    /// messages do not wait: they may find a second scope while the first is already streaming.
+    /// The messages that start or end an anti-entropy round wait, or the round would request the
+    /// queued records again. The messages in between do not wait, so that the round can compare the
+    /// next scope while the records of the previous scope are being sent.
     static func isBarrier(_ message: [UInt8]) -> Bool {
         // The tags of the parts that start a round; see `SyncProtocol`.
         let (summary, inSync, scopes): (UInt8, UInt8, UInt8) = (1, 2, 3)

@@ -280,6 +280,7 @@ struct FailureDetector: Sendable {
             guard let member = table[target], let trust = states[target]?.proof.trust(now, tuning),
                 trust != .expired
             else { return [.count(.ackUnproved)] }
+            // A relay could forge acks. Accuse the target, which must then sign a refutation.
             if trust == .needsChallenge {
                 states[target]?.proof.recordChallenge(now)
                 let challenge = Rumour.suspect(target.short, member.version, by: own)
@@ -331,7 +332,8 @@ struct FailureDetector: Sendable {
         guard version == member.version, member.isActive else { return [.count(.rumourOld)] }
         let node: NodeID = member.node
         if peers.canProbe(member), member.wasHeard(within: tuning.timeout, now: now) {
-            // The member must still refute it, and the accuser may be unable to reach the member.
+            // The accusation is false, but only the member can refute it. Forward it to the member,
+            // which the accuser may be unable to reach.
             if let last = state.lastWarning, now.since(last) < tuning.period {
                 return [.count(.accusationUnfounded)]
             }

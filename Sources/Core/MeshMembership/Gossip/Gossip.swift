@@ -18,7 +18,8 @@ struct Gossip: Sendable {
 
     // MARK: Datagrams
 
-    /// Queues a rumour for piggybacking. A large site leaves all but the urgent ones to its links.
+    /// Queues a rumour for piggybacking. A large site queues only accusations and rumours about
+    /// this node, and relies on flooding for the rest.
     ///
     /// - Returns: false if the queue is full.
     mutating func enqueue(_ rumour: Rumour, table: MemberTable) -> Bool {
@@ -62,7 +63,8 @@ struct Gossip: Sendable {
         return send(rumour, table: table) { peer in
             guard peer.node != sender, table.isVisible(subject, to: peer) else { return false }
             guard rumour.isAccusation else { return peer.node != subject?.node }
-            // Accusations stay in the subject's site. Other sites get only this node's verdicts.
+            // Accusations stay in the subject's site. Another site is told only when this node
+            // itself has declared the subject failed (`away`).
             if table.isSameSite(peer) { return subject.map(table.isSameSite) ?? true }
             guard case .away(_, _, let accuser) = rumour else { return false }
             return accuser == table.own.short
@@ -94,8 +96,8 @@ struct Gossip: Sendable {
         }
     }
 
-    /// Answers a stale presence with the current one, so that a member that has lost its counter
-    /// learns which version it must supersede.
+    /// Answers a stale presence with the current one, so that a member that has forgotten the
+    /// version of its last presence learns which version it must supersede.
     static func correction(
         about member: Member, for sender: NodeID, table: MemberTable
     ) -> [MembershipEffect] {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What an index holds of one record, or of one element of its lists.
+/// The indexed values of one record, or of one element of its lists. Each value is a `Cell`, whose
+/// shape classifies the JSON that it came from, for example as missing or null.
 package struct IndexedRow: Sendable {
     package struct Field: Sendable {
         package let kind: IndexDefinition.Kind

@@ -5,19 +5,20 @@ package import MeshCore
 /// Records that a server, the heir, has taken over another's rights to decrement a bounded counter,
 /// because that server is gone or an operator has reassigned its rights.
 ///
-/// The claim keeps them with the heir if the other server returns. See the article `CounterFormat`.
+/// The claim keeps the rights with the heir even if the previous holder returns. It is stored in an
+/// extension field (`tag`) of the heir's record of the counter. See the article `CounterFormat`.
 package struct RightsClaim: Hashable, Sendable {
     package static let tag: UInt8 = 139
-    /// This many fit into one extension.
+    /// The most claims that fit into one extension field.
     static let countMax: Int = 40
     /// The limit when merging the claims of earlier generations. It leaves space for new claims.
     static let joinedMax: Int = 24
 
-    /// The generation of the heir that made the claim.
+    /// The heir's writer generation, which identifies the log in which it made the claim.
     let generation: WriterGeneration
     /// The previous holder, abbreviated as in `CounterCell.Transfer`.
     let source: UInt64
-    /// The total that this generation has taken from it.
+    /// The total rights that this generation has taken from `source`.
     let amount: Int64
 
     /// An upper bound of the bytes that `count` more claims add to a record, at 28 bytes each.
@@ -70,7 +71,8 @@ package struct RightsClaim: Hashable, Sendable {
 extension CounterCell {
     /// Records that a generation takes over the rights of other servers.
     ///
-    /// Rights whose claim does not fit stay inherited, and spending them leaves a debt.
+    /// A claim that would exceed a limit is not recorded. The heir may still subtract those rights,
+    /// but its own recorded balance can then become negative.
     package mutating func claim(
         _ inherited: [CounterRights.Holder], in generation: WriterGeneration
     ) {
@@ -78,7 +80,7 @@ extension CounterCell {
             let earlier = claims.first {
                 $0.generation == generation && $0.source == holder.shortID
             }
-            // Bounded: both are below 2^53.
+            // Bounded: each amount is below 2^53, so the sum fits in an Int64.
             let total: Int64 = (earlier?.amount ?? 0) + holder.amount
             guard total <= CounterSpecification.amountMax,
                 earlier != nil || claims.count < RightsClaim.countMax

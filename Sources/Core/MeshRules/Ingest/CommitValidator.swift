@@ -56,7 +56,7 @@ struct CommitValidator {
             now: wallMilliseconds)
     }
 
-    /// Returns the commit without the records that a purge list or an erasure covers.
+    /// Returns the commit without the records that retention (a purge) or an erasure has removed.
     ///
     /// - Parameters:
     ///   - certificates: Those of the author, who must have at least one.
@@ -77,8 +77,9 @@ struct CommitValidator {
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // Inherited logs must be known here. Lineage summaries are exempt, because their logs may
-        // be deleted, and so are counters, whose records are ordered by content.
+        // A header can declare that its author has seen (inherits) its own earlier logs, which this
+        // node must then know. A summary, which only lists old logs so that they can be deleted, is
+        // exempt. So are counters, whose records are ordered by content.
         if !header.author.generation.isSummary, permit.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
@@ -112,7 +113,8 @@ struct CommitValidator {
         do throws(Refusal) {
             try DocumentAdmission.validate(record, in: scope, root: root)
         } catch { throw .refused(error) }
-        // An inventory list has no signature. Only a revocation that names it authenticates it.
+        // An inventory lists the commits of a revoked server that stay valid. It has no signature,
+        // so wait for the signed revocation that refers to it.
         if scope.namespace == Inventory.namespace,
             work.revoked.log(ofList: Inventory.name(of: record.body)) == nil
         {
@@ -139,23 +141,25 @@ struct CommitValidator {
         }
     }
 
-    /// Enforces causal delivery: a dot that a writer claims to have seen must be known to exist.
-    /// Otherwise a peer could invent a dot, and supersede records that are not written yet.
+    /// Enforces causal delivery: a dot (author and sequence number) that a writer claims to have
+    /// seen must be known to exist. Otherwise a peer could invent a dot, and supersede records that
+    /// are not written yet.
     ///
     /// A signed header has to suffice as proof. Superseded records are not sent, so two logs that
     /// name each other might otherwise wait for each other.
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).provenTo >= dot.sequence { return }
-        // A lineage summary that has lost a fork may have been the only proof.
+        // A summary proves the length of deleted logs. If the node signed two conflicting
+        // summaries, the discarded one may have been the only proof, so do not wait then either.
         let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
         if generations.summarisedEnd(of: dot.author.generation) >= dot.sequence
             || generations.hasForkedSummary
         {
             return
         }
-        // Nothing will arrive beyond a revocation's cutoff. Up to it, the operator's signature
-        // vouches for records that may be superseded everywhere.
+        // Do not wait for a revoked author's log. Nothing arrives beyond the revocation's cutoff.
+        // Earlier records may be superseded on every server, so the signed cutoff counts as proof.
         if !DocumentAdmission.appliesTo(scope), work.revoked.end(of: dot.author, in: scope) != nil {
             return
         }

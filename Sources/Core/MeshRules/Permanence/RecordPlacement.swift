@@ -8,11 +8,12 @@ package import MeshTrust
 /// a policy or an erasure. See `PermanentRecord`.
 package struct RecordPlacement: Sendable {
     package enum Target: Hashable, Sendable {
-        /// The record's own scope, which lacks it.
+        /// The record's own scope, from which the record has been lost.
         case original
         /// A copy for the centre, because this server may not write the original.
         case upstream(site: String)
-        /// A copy for a site that has left the group of an erasure.
+        /// A copy of a group's erasure for a site that has left the group, but may hold its
+        /// records.
         case formerHolder(site: String)
         /// A copy from which a restored or new central server recovers the record.
         case backup(site: String)
@@ -79,8 +80,9 @@ package struct RecordPlacement: Sendable {
         }
     }
 
-    /// A site's backups are at the sites that are next older, so they are spread over the fleet
-    /// and do not move as it grows. Those of the centre and of groups are at the oldest sites.
+    /// Chooses the sites that enrolled just before `site`, and later sites if those are too few.
+    /// For example, sites 4, 3 and 2 back up site 5. Backups are thus spread over the fleet and do
+    /// not move as it grows. The oldest sites back up the records of the centre and of groups.
     private func backups(besides site: String?) -> [Target] {
         let rank: Int = site.flatMap { ranks[$0] } ?? 0
         var chosen: [Target] = []

@@ -3,13 +3,18 @@
 internal import MeshCore
 internal import MeshReplication
 
+// A family is one node's logs in a scope, one for each of its writer generations. A lineage is a
+// chain of those generations, each of which has seen the logs of the earlier ones and lists them in
+// its first commit (`inherits`). A summary is a generation without records, which only lists a
+// lineage so that the lineage's logs can be dropped.
 extension LogFamily {
-    /// Whether other nodes' version vectors may depend on the lineage in a generation's first
-    /// commit. A revocation then keeps that log valid even if it has no records.
+    /// Whether a revocation of the node must keep a generation's log valid even if the log has no
+    /// records, because other nodes' version vectors may depend on the lineage that it lists.
     ///
     /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time. A log
-    ///   without records cannot be dated, and other servers may hold an attacker's records of it.
-    /// - Returns: False for a lineage summary that a first commit contradicts.
+    ///   without records has no timestamp to compare with that time, and other servers may hold
+    ///   records that an attacker wrote to it. Only a summary is kept in that case.
+    /// - Returns: False for a summary that disagrees with the first commit of a listed generation.
     func isReliedOn(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
         let lineage = heads[generation]?.inherits ?? []
         guard generation.isSummary else { return !hasTimeLimit && !lineage.isEmpty }
@@ -21,10 +26,7 @@ extension LogFamily {
         }
     }
 
-    /// The lineages that no generation continues and no summary commit covers, the longest first.
-    ///
-    /// A lineage is a chain of one node's writer generations, each of which has seen the logs of
-    /// the earlier ones. The first commit of its last generation lists all the others.
+    /// The lineages that no later generation continues and no summary lists, the longest first.
     func openLineages(except current: WriterGeneration) -> [[Inheritance]] {
         var open = heads.all.filter { generation, head in
             generation != current && !generation.isSummary

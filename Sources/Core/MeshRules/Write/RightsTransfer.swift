@@ -6,9 +6,9 @@ internal import MeshTrust
 
 /// Gives other servers some of this node's rights to a bounded counter.
 ///
-/// Rights are the share of the value that a server may subtract without coordination. The giver
-/// records a transfer in its cell, which is its own record of the counter. See "A floor" in the
-/// article `CounterFormat`.
+/// A server's rights are the amount that it may subtract without coordination. Each server writes
+/// its own record of the counter, called a cell, and the giver records a transfer there. See "A
+/// floor" in the article `CounterFormat`.
 struct RightsTransfer {
     private let admission: WriteAdmission
     private let cells: CellWriter
@@ -54,12 +54,14 @@ struct RightsTransfer {
         let own: NodeID = writer.author.current.node
         let (rights, spendable) = balance(of: counter, at: own, in: work)
         guard spendable > 0 else { return work.counts.transfersRefused += 1 }
-        // The centre gets only what it asks for, because an offline site could not sell the rest.
+        // A receiver outside the counter's site, such as the centre, gets only what it asks for.
+        // The site could not get surplus rights back while it is offline.
         let gift: Int64 =
             directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
-        // Bounded: both are below 2^53.
+        // Add the amount that negative balances (debts) would deduct from the receiver.
+        // Bounded: each term is below 2^53, so the sum fits in an Int64.
         let amount: Int64 = gift + rights.debtCompensation(from: own, to: request.receiver)
         let transfer = CounterCell.Transfer(
             to: CounterCell.Transfer.shortID(of: request.receiver), amount: amount)
@@ -68,7 +70,7 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// Gives the servers of a counter's site their shares of what this node holds.
+    /// Divides this node's rights equally among the servers of the counter's site.
     func rebalance(
         _ counter: KeyName, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
@@ -83,8 +85,9 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// A server of another site is unknown here until it writes. It gets rights only to a shared
-    /// counter that every server of the scope may write.
+    /// Whether the policy lets the sender and the receiver write the counter. This node may lack
+    /// the certificate of a receiver at another site until that server writes. Such a receiver gets
+    /// rights only to a counter that is not per-site and that every server of the scope may write.
     private func isAllowed(
         _ request: RightsRequest, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {

@@ -24,8 +24,8 @@ struct ContentArchiver {
 
     mutating func add(_ directory: String, as path: String) async throws {
         try await archive.add(ArchiveEntry(path, .directory, mode: 0o755))
-        // In this order links come before the trees that they name, and trees before their
-        // manifests, so a release that arrives meanwhile leaves no dangling reference.
+        // This order visits a channel's symbolic links, then the directories that they point to,
+        // and `.manifests` last. A release that arrives meanwhile thus leaves no dangling link.
         let names = try FileManager.default.contentsOfDirectory(atPath: directory)
             .sorted { ($0.hasPrefix(".") ? 1 : 0, $0) < ($1.hasPrefix(".") ? 1 : 0, $1) }
         for name in names where !Self.isTemporary(name, in: path) {

@@ -31,8 +31,8 @@ public struct ChangeService: Sendable {
         }
     }
 
-    /// Refuses a feed that can have no changes, which would look like one that has caught up. Reads
-    /// the database.
+    /// Throws if no record on this node can match the filter, because the client could not tell
+    /// such a feed from one that has caught up. Reads the database.
     ///
     /// - Parameter awaitsNamespaces: lets a client subscribe before a namespace is created.
     /// - Returns: a warning about the part of the selection that this node lacks.
@@ -42,7 +42,7 @@ public struct ChangeService: Sendable {
                 return StoreError.unknownNamespace(name).description
             }
         }
-        // One shard's part of a feed may contain none of the sites.
+        // With `share` set, this shard serves one range of sites, which may hold none of these.
         return try ScopeResolver(store: store).resolve(
             namespaces: filter.namespaces, sites: filter.share == nil ? filter.sites.sorted() : [])
     }
@@ -66,7 +66,7 @@ public struct ChangeService: Sendable {
 
     /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
     ///
-    /// - Parameter share: limits the feed to one partition's part of it.
+    /// - Parameter share: limits the feed to the range of sites of one shard of the centre.
     package func pager(
         for request: [UInt8], access: Access, share: SiteRange? = nil
     ) throws -> (pager: FeedPager, warning: String?) {
@@ -74,8 +74,9 @@ public struct ChangeService: Sendable {
         let (filter, warning) = try self.filter(of: request, access: access, share: share)
         let feed = try PagedFeed(store, request.subscription, filter: filter.paged)
         let wantsErasures: Bool = request.subscription.wantsErasures
-        // Wake-ups ignore the prefix, because progress covers all keys. A consumer of erasures is
-        // woken by every write, because an erasure completes without a write in its own scope.
+        // The consumer is woken regardless of its key prefix, because its progress covers all keys.
+        // A consumer of erasures (permanent removals) is woken by every write, because the
+        // transaction that completes an erasure writes no record to the erased scope.
         let interest: ChangeInterest =
             wantsErasures
             ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites)
@@ -109,6 +110,7 @@ public struct ChangeService: Sendable {
         return (try excludingFormerGroups(filter), warning)
     }
 
+    /// Hides the records of groups that this site has left, which are still on disk.
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
         for name in filter.namespaces { try ScopeResolver(store: store).refuseWithdrawn(name) }
         var filter = filter

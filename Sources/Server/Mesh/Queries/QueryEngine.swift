@@ -3,6 +3,7 @@
 internal import MeshIndex
 internal import MeshStore
 
+/// The state that a node's queries share: indexes, live queries and disk space for large results.
 final class QueryEngine: Sendable {
     let index: FieldIndex
     let live: LiveQueries

@@ -85,7 +85,8 @@ package struct Acknowledger: Sendable {
         var positions: [LogPosition] = []
         var rest = receipts[...]
         for part in [request.first] + request.others {
-            // A write that changed nothing is as durable as the versions that it found.
+            // A write that changed nothing has no dot (author and sequence number) of its own, so
+            // wait for the key's existing versions instead.
             let dots = rest.prefix(part.writes.count).flatMap { $0.dot.map { [$0] } ?? $0.live }
             rest = rest.dropFirst(part.writes.count)
             var last: [Author: Dot] = [:]

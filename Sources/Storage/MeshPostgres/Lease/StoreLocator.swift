@@ -19,7 +19,7 @@ struct StoreLocator: Sendable {
     /// Migrates the schema, and loads the tables that `meshctl restore` has left in the directory.
     func prepare() throws {
         let mayCreate: Bool = try files.mayCreateStore()
-        // This reads only the catalog. A restore may not have given the tables to the role yet.
+        // Read only the catalog: during a restore, the database role may lack access to the tables.
         if !mayCreate { try Transaction.run(.read, on: pool, body: Schema.requireComplete) }
         try Schema.migrate(pool, mayCreate: mayCreate)
         guard files.hasRestoredTables else { return }

@@ -42,7 +42,8 @@ final class CorruptionGuard: Sendable {
         return try monitor.snapshots.begin(of: file)
     }
 
-    /// Notes on disk that the log is not empty. Cheap enough to call after every commit.
+    /// Creates a marker file if the write-ahead log is not empty, so that the next start notices a
+    /// removed or emptied log. This is cheap enough to call after every commit.
     func markLog() {
         isLogMarked.withLock {
             if !$0, files.logSize > 0 { $0 = files.disk.touch(files.logMarker) }

@@ -7,6 +7,9 @@ internal import MeshSQL
 internal import MeshStore
 
 /// Restores the invariants between tables after `RowSalvage` has copied rows one by one.
+///
+/// In the SQL, `batch` holds the signed commits, `frontier` is a log's last sequence number, and
+/// `gone` is set once a record is superseded. A record that no commit covers is *unproven*.
 struct SalvagedTables {
     private let snapshot: SQLiteSnapshot
     private let changes: SQLiteChanges
@@ -29,7 +32,7 @@ struct SalvagedTables {
         }
     }
 
-    /// Moves each log's head to its last commit, and drops records that no signed header reaches.
+    /// Moves each log's head to its last commit, and drops the records beyond the head.
     ///
     /// - Returns: Whether every log still had a head.
     func restoreHeads() throws -> Bool {
@@ -88,7 +91,7 @@ struct SalvagedTables {
                 """, list: [.int(key.scope), .int(key.author)]
             ) { row in
                 guard let commit = snapshot.verifier.commit(row, of: log, key) else { return true }
-                // Bounded: sequence numbers start at 1.
+                // Bounded: sequence numbers start at 1, so subtracting 1 cannot underflow.
                 try markUnproven(through: commit.header.first - 1)
                 covered = commit.header.last
                 let stored = Set(try sequences(of: key, in: commit.header.range))
@@ -128,6 +131,7 @@ struct SalvagedTables {
         try changes.counters.save(db)
         try LiveCounts.recount(db)
         try SQLiteRepair.resetDigests(db)
+        // `life` is the writer generation, and `suspect` flags corruption that SQLite reported.
         for name in ["life", "epoch", "suspect"] { try Meta.remove(db, name) }
     }
 

@@ -13,13 +13,14 @@ struct WALAudit {
 
     init(_ log: WriteAheadLog?, of files: DatabaseFiles) throws {
         let index = try files.disk.open(files.database + "-shm")?.read(48, at: 0)
-        // The index header has the count of synced frames at byte 16, and the log's salt at byte 32
-        // ("WAL-mode File Format", 2.1).
+        // The header of the WAL index (`-shm`) has the count of synced frames at byte 16, and the
+        // log's salt at byte 32 ("WAL-mode File Format", 2.1).
         let synced = Int(
             index?.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self) } ?? 0)
+        // The store keeps this marker file for as long as the log holds commits.
         let isMarked = files.disk.exists(files.logMarker)
         guard let log else {
-            // SQLite removes the index before the log.
+            // A clean close removes the index first, so synced frames mean that the log was lost.
             isTruncated = synced > 0 || isMarked
             isCorrupt = isTruncated
             return
@@ -55,7 +56,8 @@ struct WALAudit {
 
     /// Whether the log has been reused since `salt`, whose frames are then older than the database.
     ///
-    /// Each reuse increments the first word. A new log starts at a random one.
+    /// Each reuse increments the salt's first 32-bit word. A new log starts with a random salt, so
+    /// only a small difference (below 2^16) indicates reuse.
     private static func isRetired(_ salt: [UInt8], by index: [UInt8]?) -> Bool {
         guard let index else { return false }
         let reuses: UInt32 = UInt32(index.bigEndian(at: 32)) &- UInt32(salt.bigEndian(at: 0))

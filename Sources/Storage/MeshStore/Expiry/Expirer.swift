@@ -24,14 +24,14 @@ package struct Expirer {
     private let keys: ExpiringKeys
     private let now: @Sendable () -> Instant
     private var queue: ExpiryQueue
-    /// Nil until the queue is open.
+    /// When the queue was opened, and the server's total running time by then in milliseconds.
     private var opened: (running: UInt64, at: Instant)?
     private var saved = ExpiryQueue.Progress()
     private var position: FeedPosition = .beginning
     /// `RuleCounts.lifetimeChanges` when the feed was last read to its end.
     private var followedChanges: Int?
-    /// A wall clock reading that peers have confirmed, in milliseconds since 1970. It is extended
-    /// by the monotonic clock, so setting the system clock has no effect until they confirm that.
+    /// A wall clock reading that peers have confirmed, in milliseconds since 1970. The monotonic
+    /// clock advances it, so a change of the system clock has no effect until peers confirm it.
     package var confirmedClock: (wall: UInt64, at: Instant)?
 
     /// - Parameter now: A monotonic clock.
@@ -95,7 +95,8 @@ package struct Expirer {
         }
     }
 
-    /// Saves the progress often enough that a crash delays the next timer by a tenth at most.
+    /// Saves the feed position and the running time that timers count. A crash loses the unsaved
+    /// time, so this saves after a tenth of the wait for the next timer, within `saveIntervals`.
     package mutating func saveProgress(isStopping: Bool) throws {
         guard opened != nil, store.writeRefusal == nil else { return }
         // The store counts a transaction before it advances the feed, so the order matters.

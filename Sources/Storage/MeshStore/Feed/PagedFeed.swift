@@ -8,9 +8,11 @@ internal import Synchronization
 
 /// Reads the change feed for one connection, one snapshot per page.
 ///
-/// A consumer may store its progress in each log. It then has a `ScopeFollower` for each scope,
-/// which may scan the logs, wait for missing records or reset the consumer. A consumer that stores
-/// only a cursor has none, and receives the changes in feed order.
+/// A consumer may store its progress in each log. It then has a `ScopeFollower` for each scope. To
+/// *plan* a scope is to choose between streaming the feed, scanning the logs, waiting for missing
+/// records and resending everything (a reset). To *settle* a scope is to advance its progress to
+/// the ends of its logs once the feed has no more entries. A consumer that stores only a cursor has
+/// no followers, and receives the changes in feed order.
 ///
 /// The cost of a page depends on its content, not on the number of scopes. After an error the value
 /// is unusable, and the consumer resumes from its stored progress.
@@ -69,6 +71,7 @@ package struct PagedFeed: Sendable {
     private let store: StoreReader
     private let filter: FeedSubscription.Filter
     package let epoch: [UInt8]
+    /// The position up to which the feed had forgotten deletions when the connection opened.
     private let horizon: FeedPosition
     /// This is set if the consumer stores only a cursor.
     private let start: ConsumerStart?
@@ -85,7 +88,8 @@ package struct PagedFeed: Sendable {
     private var changed: Set<Scope> = []
     private var wantsErasures: Bool = false
     private var wantsErasedKeys: Bool = false
-    /// Whether a new consumer gets past erasures first, while it has few keys to match them with.
+    /// Whether earlier erasures (permanent removals) are sent before any record. A new consumer
+    /// applies them cheaply then, because it has few keys to match them against.
     private var startsWithErasures: Bool = false
     private var expired: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0

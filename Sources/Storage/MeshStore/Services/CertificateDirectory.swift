@@ -57,7 +57,7 @@ package struct CertificateDirectory: Sendable {
             if try stored(of: certificate.node).contains(certificate) { return }
             throw refusal
         }
-        // If two nodes share an enrolment ticket, this hint makes the next start pick the same one.
+        // Record the ticket's first user, so that a restart prefers the same node if two used it.
         store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.save(certificate)

@@ -8,8 +8,13 @@ import Testing
 
 @testable import MeshRules
 
-/// Uses a counter that one server has incremented in each of 2,048 writer generations. That leaves
-/// 32 full cells (records of subtotals), which are *settled*: a view replaces them with their sum.
+/// Tests `CounterView`, which lets an increment skip the parts of a counter that no longer change.
+///
+/// A counter is stored as cells: records with a subtotal for each writer generation of a server. In
+/// these tests, 2,048 earlier generations fill 32 cells of 64, and the current generation, 9000,
+/// has a 33rd cell. A full cell that shares no generation or increment with another is *settled*.
+/// The cache keeps a summary with the sum of the settled cells, so that a view has to examine only
+/// the remaining, *active* cells.
 @Suite struct CounterViewTests {
     private let own: NodeID = TestMesh.bytes(1, 1)
     private let other: NodeID = TestMesh.bytes(2, 2)
@@ -27,7 +32,8 @@ import Testing
         cache.summarize(name, live: live, writer: writer)
     }
 
-    /// Each generation has added 3, and given the other server 1 of it.
+    /// Returns a cell in which each generation has added 3, and has given the other server the
+    /// right to subtract 1. By default, an increment's ID is the number of its generation.
     private func version(of node: NodeID, generations: Range<UInt64>, incrementID: UInt64? = nil)
         -> HeldVersion
     {
@@ -47,7 +53,8 @@ import Testing
             id: Blake2b.hash(record.encoded), record: record, merge: .counter)
     }
 
-    /// Compares a view with all cells, and returns how many versions it has left active.
+    /// Checks that a view gives the same results as reading every cell, and returns its number of
+    /// active cells. `adding` is the ID of the increment, and is unused so far by default.
     private func check(_ live: [HeldVersion], _ cache: RuleCache, adding: UInt64 = .max) -> Int {
         let increment = Increment(id: adding, amount: 3)
         let view = CounterView(
@@ -67,12 +74,15 @@ import Testing
         #expect(check(live, cache) == 1)
     }
 
-    @Test func `a retry finds the settled cell that lists it`() {
+    @Test func `a retry of an increment in a settled cell examines all cells`() {
+        // Generation 70, in the second cell, has already applied the increment with this ID.
         #expect(check(live, cache, adding: 70) == live.count)
     }
 
-    @Test func `a summary is not used once a settled cell is removed or referred to`() {
-        // Each case is a set of cells, and how many of them stay active under a new summary.
+    @Test func `a summary is not used once a settled cell is removed or overlaps a new cell`() {
+        // Each case is a set of cells, and how many of them stay active under a new summary. The
+        // last two add a cell that repeats increment 70 or generation 70. Three cells are then
+        // active: the new cell, the cell that it overlaps, and the current cell.
         let changes: [([HeldVersion], Int)] = [
             (Array(live.dropFirst()), 1),
             (live + [version(of: other, generations: 8000..<8001, incrementID: 70)], 3),

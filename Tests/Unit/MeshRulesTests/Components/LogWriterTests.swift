@@ -19,6 +19,7 @@ private let scope: Scope = RulesFixture.registers
         fixture.writer.author.leaveInitialGeneration(in: &fixture.work)
         #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
         #expect(fixture.writer.author.newEpoch == fixture.input.spareEpoch)
+        // The first call stored a generation and an epoch. The second call stored nothing.
         #expect(fixture.work.takeChanges().count == 2)
     }
 
@@ -29,7 +30,7 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.writer.author.newEpoch == nil)
     }
 
-    @Test func `begins a distinct generation for each rescue`() throws {
+    @Test func `begins a distinct generation each time that it rewrites discarded records`() throws {
         var fixture = try RulesFixture()
         var generations: Set<WriterGeneration> = [RulesFixture.generation]
         for _ in 0..<3 {
@@ -40,8 +41,12 @@ private let scope: Scope = RulesFixture.registers
     }
 }
 
-/// Each writer generation has its own log, whose first commit can inherit a chain of earlier
-/// generations (a lineage). A rescue generation rewrites records that lost a fork.
+/// The log writer collects a node's records in a draft, and signs the draft as a commit.
+///
+/// Each writer generation has its own log. Its first commit can declare that it has seen (inherits)
+/// a chain of earlier generations, which is called a lineage. A summary is a commit that only lists
+/// a lineage, so that the lineage's logs can be removed. A rescue generation writes records again
+/// that were discarded because the node signed two commits for one sequence number (a fork).
 @Suite struct `The log writer` {
     private let earlier: WriterGeneration = WriterGeneration(3 << 32)
 
@@ -100,7 +105,9 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.sign().map(\.header.inherits) == [[]])
     }
 
-    @Test func `summarises another full lineage when it fills its own`() throws {
+    @Test func `summarises another lineage when its own reaches the length limit`() throws {
+        // The limit is two generations, which `first` and `second` have reached. The current
+        // generation therefore inherits `earlier`, and its own lineage reaches the limit too.
         let (first, second) = (WriterGeneration(4 << 32), WriterGeneration(5 << 32))
         var fixture = try RulesFixture(
             ownHeads: [
@@ -110,6 +117,7 @@ private let scope: Scope = RulesFixture.registers
                     frontier: 1, id: .zero, inherits: [Inheritance(generation: first, through: 1)]),
             ], lineageLength: 2)
         try fixture.append("a", "1")
+        // The summary is signed before the commit with the record.
         #expect(fixture.sign().map(\.header.author.generation.isSummary) == [true, false])
         let candidates: Set<LogName>? = fixture.followUps.takeLogRemoval()?.candidates
         #expect(candidates?.contains { $0.author.generation == first } == true)

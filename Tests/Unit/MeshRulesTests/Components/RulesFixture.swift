@@ -12,7 +12,9 @@ import Testing
 
 /// The state that the components of one transaction work on, without a store.
 ///
-/// The workspace knows the keys `a` and `b`, and the empty logs of this node and one neighbour.
+/// The workspace knows the keys `a` and `b`, and the empty logs of this node and one neighbour. A
+/// node has one log per scope in each of its writer generations. This node starts in `generation`,
+/// and switches to `spareGeneration` if it needs new logs.
 struct RulesFixture {
     static let registers: Scope = Scope("prices@site/s1")!
     static let counters: Scope = Scope("stock@site/s1")!
@@ -33,7 +35,9 @@ struct RulesFixture {
     var followUps: FollowUps = FollowUps()
     private var ingester: CommitIngester
 
-    /// - Parameter ownHeads: This node's logs in the scope of registers.
+    /// - Parameters:
+    ///   - ownHeads: This node's logs in the scope of registers, by writer generation.
+    ///   - lineageLength: The most generations in a chain in which each continues the earlier ones.
     init(ownHeads: [WriterGeneration: LogHead] = [:], lineageLength: Int = 64) throws {
         let mesh = try TestMesh()
         var peers: [PeerWriter] = ["own", "neighbour"].map {
@@ -97,7 +101,7 @@ struct RulesFixture {
         return dot
     }
 
-    /// Signs the drafts, and returns all commits of this node so far.
+    /// Signs the appended records as commits, and returns all commits of this node so far.
     @discardableResult
     mutating func sign() -> [Commit] {
         writer.signDrafts(in: &work)
@@ -121,7 +125,8 @@ struct RulesFixture {
             author: &writer.author, in: &work, followUps: &followUps)
     }
 
-    /// Two first commits of one author that write the key `a`, the winner of their fork first.
+    /// Returns a fork: two commits that one author signed for sequence number 1, each of which
+    /// writes the key `a`. The commit with the lower ID wins the fork, and comes first.
     func fork(by peer: PeerWriter) throws -> [(commit: Commit, value: String)] {
         try ["x", "y"].map { (peer.commit(Self.registers, [try peer.record("a", $0)]), $0) }
             .sorted { $0.0.header.id(in: context.mesh) < $1.0.header.id(in: context.mesh) }

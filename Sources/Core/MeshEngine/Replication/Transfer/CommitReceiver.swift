@@ -17,7 +17,7 @@ struct CommitReceiver {
         case log(LogName, frontier: UInt64)
         /// Headers prove how far a log goes, although its commits are waiting or lost.
         case headers(LogName, through: UInt64)
-        /// A summary has replaced an author's old logs in a scope, so no peer will send them.
+        /// A commit that lists an author's old logs has replaced them, so no peer will send them.
         case lineageSummary(LogName)
         case policy
         case revocation
@@ -89,7 +89,7 @@ struct CommitReceiver {
         }
     }
 
-    /// Takes the store's result for a message, and either returns its credit or parks it.
+    /// Handles the store's result: parks the message, or returns its flow-control credit.
     ///
     /// - Returns: false if the message was parked.
     mutating func settle(

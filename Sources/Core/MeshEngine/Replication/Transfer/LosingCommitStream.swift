@@ -3,8 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Tracks the transfer to a peer of its own commits that have lost a fork, in which it signed two
-/// commits for one sequence number.
+/// Tracks the return of losing commits to the peer that wrote them. If a peer signs two commits for
+/// one sequence number (a fork), one commit loses, and the peer must write its records again.
 ///
 /// There may be many and no anti-entropy round waits for them, so they are sent in pages while the
 /// link is otherwise idle.
