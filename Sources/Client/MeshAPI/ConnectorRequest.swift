@@ -19,7 +19,7 @@ package struct ConnectorRequest: Codable, Equatable, Sendable {
 
     package var id: String
     package var action: Action
-    /// The id of the blocking event or the gap that the operator saw.
+    /// The id of the blocking event to skip, or of the gap (reported data loss) to acknowledge.
     package var target: String?
 
     package init(id: String, action: Action, target: String? = nil) {

@@ -19,7 +19,7 @@ extension NodeClient {
         public var ifAbsent = false
         /// The required durability: `local`, `site:K` or `central`.
         public var ack: String?
-        /// How long to wait for that, such as `500ms` or `2s`.
+        /// How long to wait for the durability in `ack`, such as `500ms` or `2s`.
         public var wait: String?
         /// A retry with the same key returns the first response and writes nothing.
         public var idempotencyKey: String?
@@ -79,7 +79,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         var options = options
-        // A retry gets no generated key, which would count twice. Without a key it is refused.
+        // A new key would make a retry count twice, so a retry without its first key is refused.
         if options.idempotencyKey == nil, !options.isRetry {
             options.idempotencyKey = defaultKey ?? UUID().uuidString
         }
@@ -152,7 +152,7 @@ extension APICall {
     /// Adds the parameters and headers of a write.
     fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) throws
     {
-        // An older server would apply such a retry as a new write.
+        // Refuse a retry without a key, because an older server would apply it as a new write.
         if options.isRetry, options.idempotencyKey == nil, defaultKey == nil {
             throw Problem(
                 .idempotencyKeyNeeded, "a retry needs the Idempotency-Key of its first attempt")

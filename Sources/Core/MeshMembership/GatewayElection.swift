@@ -5,9 +5,10 @@ internal import MeshCrypto
 
 /// Chooses the member that carries a site's links to other sites.
 ///
-/// A server that is broken or bypassed ranks last. Then come the highest priority, an existing
-/// uplink, so that a working gateway keeps its role, and a hash of site and node (rendezvous
-/// hashing, Thaler and Ravishankar, 1998). Two gateways at once cost bytes and nothing else.
+/// A server ranks last if it has failed to reach other sites, or if this node has *bypassed* it as
+/// a faulty gateway. Otherwise the highest priority wins. Ties go to a server with a WAN link, so
+/// that a working gateway keeps its role, and then to the lowest hash of site and node (rendezvous
+/// hashing, Thaler and Ravishankar, 1998). Two gateways at once only cost extra traffic.
 struct GatewayElection: Sendable {
     private var bypassed: Set<NodeID> = []
     private var cachedWinner: NodeID?

@@ -2,7 +2,9 @@
 
 internal import MeshCore
 
-/// Stores all members except this node, and keeps its indexes consistent with them.
+/// Stores all members except this node, and keeps its indexes consistent with them. A *presence* is
+/// a member's signed statement of its status, `away` is SWIM's dead, and *vouchers* are the peers
+/// that report a member of another site as reachable.
 struct MemberTable: Sendable {
     let own: NodeID
     let site: String
@@ -167,7 +169,7 @@ struct MemberTable: Sendable {
         return previous != nil && previous != host
     }
 
-    /// Dates the absence of those of `nodes` that are away from the last traffic on a lost link.
+    /// For each of `nodes` that is away, records that it has been silent since `lastTraffic`.
     mutating func backdateAway(_ nodes: [NodeID], to lastTraffic: Instant?) {
         for node in nodes where members[node]?.state == .away {
             members[node]?.silentSince = lastTraffic

@@ -22,7 +22,8 @@ package enum QueryParameters {
             && (try? FilterReader.condition(parameter.name, parameter.value) { _ in nil }) != nil
     }
 
-    /// Whether a parameter with the name of an option can only be a filter, as in `total=gt.5`.
+    /// Whether a parameter may repeat an option's name because its value can only be a filter. For
+    /// example, `total=gt.5` filters the field `total`, and may appear beside `total=true`.
     package static func mayRepeat(_ parameter: Parameter) -> Bool {
         ["limit", "values", "total", "page", "scan"].contains(parameter.name)
             && resemblesFilter(parameter)
@@ -30,7 +31,8 @@ package enum QueryParameters {
 
     /// Whether a parameter is a filter, even if its field has the name of an option.
     ///
-    /// `site=eq.north` is one. `site=lt.vilnius` names a site, unless a field `site` is indexed.
+    /// `site=eq.north` is a filter. `site=lt.vilnius` names a site, unless `site` is an indexed
+    /// field.
     package static func isFilter(_ parameter: Parameter, _ definition: IndexDefinition?) -> Bool {
         guard (listNames + queryNames).contains(parameter.name) else { return true }
         if mayRepeat(parameter), queryNames.contains(parameter.name) { return true }

@@ -240,7 +240,8 @@ package struct QueryReader {
         return try Scalar(reading: &json)
     }
 
-    /// The operand of a range, where a number of any size remains a number.
+    /// Parses a range operand. An integer beyond 64 bits, which `Scalar` reads as text, becomes a
+    /// `Double` so that it still compares as a number.
     private mutating func bound() throws -> Scalar {
         let (isNumber, value) = (json.kind == .number, try scalar())
         return isNumber && value.isText

@@ -100,7 +100,8 @@ struct URLCheck: Sendable {
         return try !isOwn && isStale(host) ? "not_listening" : nil
     }
 
-    /// Whether this is probably a former address: it is on a local subnet, which rules out NAT.
+    /// Whether `host`, which no interface has, is probably a former address of this machine. That
+    /// is assumed if it is on a local subnet, where NAT cannot explain the difference.
     private func isStale(_ host: String) throws -> Bool {
         guard let address = IPAddress(host), OwnAddresses.isReachable(host), host != own.shared,
             !configuration.hosts.contains(host), address.bytes.count == 4

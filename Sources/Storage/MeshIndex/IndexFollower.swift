@@ -327,6 +327,7 @@ package final class IndexFollower: Sendable {
         state.withLock { ($0.savedPosition, $0.stepsSinceSave) = (position, 0) }
     }
 
+    /// The catalogue of indexed namespaces. `whole` is 1 once the backfill is complete.
     private static let schema = """
         CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
             name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, audience TEXT NOT NULL,

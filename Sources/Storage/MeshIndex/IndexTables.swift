@@ -6,8 +6,9 @@ internal import MeshSQL
 
 /// The SQLite tables that index one namespace.
 ///
-/// They hold only indexed fields. Results come from the records, which are verified. Each field has
-/// two columns: `f` for the value of its `Cell`, and `s` for its shape (the kind of JSON).
+/// The tables hold only indexed fields; query results come from the verified records. Field N has
+/// two columns: `fN` for its value, and `sN` for its *shape* (the kind of JSON). `doc` refers to an
+/// `id` in `rows`, and `counted` lists the (field, shape) pairs that a row added to `shapes`.
 struct IndexTables: Sendable {
     /// The columns of one field.
     struct Column {
@@ -20,7 +21,7 @@ struct IndexTables: Sendable {
 
     let number: Int64
     let definition: IndexDefinition
-    /// The audience whose records are indexed, as `audience(of:)` encodes it.
+    /// Who replicates the indexed records (sites, a group or all), encoded by `audience(of:)`.
     let audience: String
     let extractor: FieldExtractor
 
@@ -35,7 +36,7 @@ struct IndexTables: Sendable {
     var rows: String { "t\(number)" }
     /// One row for each element of a list that has `[]` in the definition.
     func elements(_ list: Int) -> String { "e\(number)_\(list)" }
-    /// One row for each element of a list that a record has where a single value was expected.
+    /// One row for each element of a list found in a field that is defined without `[]`.
     var members: String { "m\(number)" }
     /// The folded text that is searched.
     var texts: String { "x\(number)" }

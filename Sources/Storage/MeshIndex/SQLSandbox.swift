@@ -126,6 +126,7 @@ final class SQLSandbox {
             if ["OpenEphemeral", "OpenAutoindex", "OpenPseudo", "OpenDup"].contains(code) {
                 return
             }
+            // EXPLAIN's column 3 is the root page, and column 4 the database (0 for `main`).
             guard ["OpenRead", "ReopenIdx"].contains(code), sqlite3_column_int64(row, 4) == 0,
                 let namespace = rootPages[sqlite3_column_int64(row, 3)]
             else { throw SQLSandboxError(reason: "not authorized") }
@@ -208,7 +209,8 @@ final class SQLSandbox {
     ) throws -> [FieldWarning] {
         var warnings: [FieldWarning] = []
         let statement: OpaquePointer
-        // SQLite would read a misspelt name in double quotes as a string.
+        // SQLite would read a misspelt name in double quotes as a string. Only a stored statement,
+        // which may rely on that behaviour, is allowed to do so, with a warning.
         try allowDoubleQuotedStrings(false)
         do { statement = try prepare(call.sql) } catch let refusal as SQLSandboxError
             where call.isStored

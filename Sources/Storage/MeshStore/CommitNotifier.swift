@@ -5,8 +5,8 @@ internal import Synchronization
 
 /// Notifies every user of a database of its commits, in order.
 ///
-/// A process without the lease, such as a standby, still reads. On each notice it invalidates its
-/// caches and wakes the consumers of its feed.
+/// Only the process that holds the lease writes. Others, such as a standby, still read: on each
+/// notice they invalidate their caches and wake the consumers of their change feed.
 package final class CommitNotifier: Sendable {
     /// Describes one commit. It is small enough for a database server's notification payload.
     package struct Notice: Equatable, Sendable {

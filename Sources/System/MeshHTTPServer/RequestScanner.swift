@@ -3,10 +3,10 @@
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Divides a connection's input into requests for as long as each has a `PlainHead`.
+/// Splits a connection's input into requests while the fast parser `PlainHead` accepts their heads.
 ///
-/// At the first other input, it passes the connection to SwiftNIO's parser for good. That happens
-/// between two requests, so the parsers never have to agree on where one ends.
+/// Any other input hands the connection to SwiftNIO's parser permanently. The handover happens
+/// between two requests, so the parsers never have to agree on where a request ends.
 final class RequestScanner: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

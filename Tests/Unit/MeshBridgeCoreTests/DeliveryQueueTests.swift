@@ -189,6 +189,8 @@ private struct Model {
             (event.author, event.life, event.sequence) = ("a", "1", sequence)
             return event
         }
+        // A retraction withdraws the entries after its sequence number, so only entry 2 is dropped.
+        // The field `life` is the author's writer generation.
         var planner = DeliveryPlanner(skippedOrigins: [])
         let deliveries = planner.deliveries(for: [
             event(.change, sequence: 1), event(.change, sequence: 2),

@@ -24,7 +24,7 @@ import Testing
         centre = mesh.identity("c", site: "hq", central: true).certificate
     }
 
-    @Test func `stays up while bytes arrive, and no longer`() {
+    @Test func `stays up while bytes arrive, and closes after 20 seconds of silence`() {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(centre, dialled: false)
         var effects: [Effect] = []
@@ -45,10 +45,11 @@ import Testing
             _ = liveness.receivedPong(try #require(ping), now: now)
         }
         #expect(liveness.roundTrip == .seconds(2))
+        // The timeout is 40 times the median round trip of 2 seconds.
         #expect(liveness.timeout(atLeast: .seconds(20)) == .seconds(80))
     }
 
-    @Test func `pushes an order while another scope has used up the credit`() throws {
+    @Test func `pushes a record while another scope has used up the flow-control credit`() throws {
         var harness = EngineHarness(own)
         _ = harness.link(centre, dialled: false, wireVersion: 2)
         let backlog = try mesh.message(own, bytes: 60_000)
@@ -79,7 +80,8 @@ import Testing
     }
 
     @Test func `treats only the turns that open a round as ordering barriers`() {
-        // A barrier is a message that may not overtake the commits queued before it.
+        // A turn is one message of an anti-entropy round. A barrier is a message that may not
+        // overtake the commits queued before it.
         let summary = SyncTurn([.summary([], .all)]).encoded
         let scopes = SyncTurn([.scopes([])]).encoded
         let inSync = SyncTurn([.inSync([])]).encoded

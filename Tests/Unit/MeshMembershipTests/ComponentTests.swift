@@ -84,6 +84,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         }
     }
 
+    /// Describes actions as text. For example, "ping 1" is a ping that is sent to node 1.
     private func names(_ actions: [FailureDetector.Action]) -> [String] {
         actions.map { action in
             switch action {
@@ -103,13 +104,14 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 
     @Test mutating func `suspects a target only after its relays stay silent too`() {
         let started = names(detector.probe(id(1), .routine, peers: peers, now: at(0)))
+        // After 500 ms node 2 is asked to relay a ping, and after 1,000 ms the probe fails.
         let steps = [499, 500, 1000].map { advance(to: at($0)) }
         #expect(started == ["ping 1"])
         #expect(steps == [[], ["ping 1", "pingRequest 2"], ["suspect", "broadcast"]])
     }
 
     @Test(arguments: [(0, ["suspect", "broadcast"]), (1, [])] as [(Int64, [String])])
-    mutating func `excuses a failed probe only by a later sign of life`(
+    mutating func `ignores a failed probe only if the target was heard after it began`(
         heard: Int64, expected: [String]
     ) {
         _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
@@ -128,7 +130,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(names(accepted) == ["suspect", "broadcast"])
     }
 
-    @Test mutating func `drops its probes after a pause of its own`() {
+    @Test mutating func `drops pending probes after its own process was paused`() {
         _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
         let wasPaused = detector.compensateForPause(now: at(3001))
         let actions = advance(to: at(3001))
@@ -144,18 +146,18 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         return Set(effects.compactMap { if case .gossip(let node, _) = $0 { node } else { nil } })
     }
 
-    @Test func `floods a presence to all who may know it but its subject and its sender`() {
+    @Test func `floods a presence to all permitted peers except its subject and its sender`() {
         #expect(recipients(.presence(presence(1), address: nil)) == [id(2), id(9)])
         #expect(recipients(.presence(presence(1), address: nil), except: id(2)) == [id(9)])
     }
 
-    @Test func `keeps accusations in the site, except this node's own verdict`() {
+    @Test func `sends an accusation to the centre only if this node declared the member away`() {
         #expect(recipients(accusation) == [id(1), id(2)])
         #expect(recipients(.away(id(1).short, first, by: id(2).short)) == [id(1), id(2)])
         #expect(recipients(.away(id(1).short, first, by: id(0).short)) == [id(1), id(2), id(9)])
     }
 
-    @Test func `piggybacks a rumour four times, and spends none of them on a suspect`() throws {
+    @Test func `piggybacks a rumour four times, and sends a suspect only its accusation`() throws {
         var (table, gossip) = (makeTable(), Gossip(tuning))
         table.setState(.suspect, of: id(1), now: at(0))
         let (suspect, alive) = (try #require(table[id(1)]), try #require(table[id(2)]))
@@ -185,7 +187,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
             subject: id(9), .reachable)
     }
 
-    @Test mutating func `follows its reporter, and is vouched for once per change`() throws {
+    @Test mutating func `depends on the peer reporting it, with one vouch per change`() throws {
         remote.recordReport(presence(9), from: id(8), table: table)
         var verdicts = [try review(), try review()]
         remote.setSilent(id(8), true)
@@ -206,14 +208,14 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(before.state == .alive && after.state == .away)
     }
 
-    @Test mutating func `corrects a voucher that has lost its counter`() {
+    @Test mutating func `answers an outdated vouch with its signer's newer vouch`() {
         let receptions = [5, 5, 2].map { receive(counter: $0) }
         #expect(receptions == [.accepted, .stale(correction: nil), .stale(correction: vouch(5))])
     }
 }
 
 @Suite struct `The gateway election` {
-    @Test func `ranks by bypass, then priority, then uplink`() {
+    @Test func `prefers priority to a WAN link, and ranks a server bypassed as faulty last`() {
         var (table, election) = (makeTable(), GatewayElection())
         table.setPresence(presence(1, priority: 1))
         table.setPresence(presence(2, wan: .linked))

@@ -144,12 +144,14 @@ import Testing
             })
         batch.idempotency = ("batch", .zero)
         let receipts = try await site.one.writer.write(batch)
+        // The last write is to k/0, which receives 3 + 6 + … + 180 = 5,490.
         #expect(receipts.map(\.value).last == 5490)
         #expect(try await site.one.writer.write(batch) == receipts)
         try await site.sync()
         #expect(try site.other.json(stock, "k/0") == #"{"value":5490}"#)
         #expect(try await site.other.writer.write(batch).compactMap(\.dot).count == 180)
         #expect(try site.other.json(stock, "k/0") == #"{"value":5490}"#)
+        // 65 increments of one key are more than a cell can list, so the batch is refused.
         batch.first.writes = try (0...64).map { _ in Write(.increment(1), try RecordKey("k/0")) }
         batch.idempotency = ("many", .zero)
         let many = batch
@@ -187,6 +189,8 @@ import Testing
 
     @Test func `refuses a record that is not a valid cell of its author`() async throws {
         let site = try await MergeSite()
+        // In order: an empty, a truncated and an overlong body, a cell of another writer
+        // generation, a deletion, a record with a causal context, and a record for a part of a key.
         let bad: [Record] = [
             try site.record([]), try site.record(site.cell(1).dropLast()),
             try site.record(site.cell(1) + [0]),
@@ -205,13 +209,15 @@ import Testing
         #expect(try await site.one.receive(good).stored == 1)
     }
 
-    @Test func `counts an increment again once the attacker who claimed it is revoked`()
+    @Test func `restores an increment hidden by a forged duplicate once the forger is revoked`()
         async throws
     {
         let site = try await MergeSite()
         _ = try await site.one.add("a", 40, "delivery")
         let request = RequestInfo.id(of: "delivery")
         let stolen = Increment(id: Increment.id(of: request, at: 0), amount: 40)
+        // The forged cell lists the same increment with a total of 0, so deduplication subtracts
+        // 40.
         let forged = site.attacker.message(stock, [try site.record(site.cell(0, [stolen]))])
         #expect(try await site.one.receive(forged).stored == 1)
         #expect(try site.one.json(stock, "a") == #"{"value":0}"#)

@@ -12,9 +12,13 @@ import MeshTrust
 import Synchronization
 import Testing
 
-/// The centre writes purge lists, which name the obsolete records that all servers remove. Here
-/// `first` is a central server whose lists are lost when it is revoked, and `second` is its
-/// successor. The site servers `shop` and `stale` can send claims to have records listed again.
+/// The centre writes *purge lists*, which name the obsolete records that all servers remove. A
+/// server first hides a listed record, and deletes its row after a grace period of 30 days.
+/// Revoking a central server invalidates its lists, so a stale replica could bring purged records
+/// back. To prevent that, a site server sends a *claim*, which asks the centre to list them again.
+///
+/// `first` is the central server that gets revoked, and `second` is its successor. `shop` and
+/// `stale` are the servers of one site. Both namespaces have a retention period of 100 days.
 @Suite final class `Lost purge lists` {
     private final class Clock: Sendable {
         let now = Atomic<UInt64>(1_700_000_000_000)
@@ -55,7 +59,7 @@ import Testing
             WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
 
-    /// Lets time pass, and then the servers purge and exchange records through the first of them.
+    /// Advances the clock. Then, three times over, all `servers` purge and sync with `servers[0]`.
     private func settle(after seconds: UInt64 = 0, _ servers: Store...) async throws {
         clock.now.add(seconds * 1000, ordering: .relaxed)
         var evidence = PurgeEvidence()
@@ -93,19 +97,23 @@ import Testing
         }
     }
 
+    /// The number of claims that `shop` holds.
     private func claims() throws -> Int {
         try shop.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
     }
 
-    /// Leaves `stale` with a value and an order of which no other server has a row or a tombstone.
+    /// Writes a cart and an order, deletes the cart, and purges both while `stale` is offline.
+    /// Afterwards `stale` still has both, and no other server has a row or a tombstone for either.
     private func collect() async throws {
         for scope in [carts, orders] { _ = try await shop.put(scope, "k", "x") }
         try await settle(first, shop, stale)
         try await shop.delete(carts, "k")
+        // Outlast the retention period of 100 days, and then the grace period of 30 days.
         for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, shop) }
         #expect(try shop.reader.liveCount(in: carts) + shop.reader.liveCount(in: orders) == 0)
     }
 
+    /// Expects the unrevoked servers to agree on `value` for the key `k`, with no claim left.
     private func expectValue(_ value: String?, in scopes: Scope...) throws {
         for scope in scopes {
             #expect(
@@ -206,9 +214,11 @@ import Testing
         try await settle(second, shop)
         try await settle(after: 60, shop)
         _ = try await shop.reconcile(with: second)
+        // There is one claim for the carts and one for the orders.
         #expect(try claims() == 2)
 
-        // Other generations of the same server fill the list.
+        // Fill the carts' list to its size limit with invented writer generations of `shop`, at
+        // about 11 bytes each. The claim for the carts then does not fit, and stays unanswered.
         var (full, count) = (PurgeList(), UInt64(0))
         while case let capacity = (Record.bodyBytesMax - full.encoded.count) / 11, capacity > 0 {
             for _ in 0..<max(1, capacity / 2) {

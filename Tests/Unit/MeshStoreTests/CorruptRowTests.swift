@@ -22,8 +22,9 @@ private let prices = Scope("prices@site/s1")!
 /// Each test corrupts rows with SQL, so that page checksums stay valid and only the store's own
 /// checks can notice. The store must repair itself, locally or by a sync (`reconcile`) with a peer.
 ///
-/// In the SQL, `batch` holds commits, `node` and `root` hold Merkle trees, `sum` is a row's
-/// checksum, and `gone` marks a superseded record.
+/// In the SQL, `batch` holds commits by their `first` sequence number, `node` and `root` hold
+/// Merkle trees, `place` is a tree node's index in its level, `id` is a record's hash, `sum` is a
+/// row's checksum, and `gone` marks a superseded record.
 @Suite struct `Repair of corrupt rows` {
     private let mesh: TestMesh
     private let centre: Store
@@ -63,7 +64,8 @@ private let prices = Scope("prices@site/s1")!
         #expect(try reopened.root(of: menu) == centre.root(of: menu))
     }
 
-    /// The key of a lost row is unknown, so the feed cannot report its removal.
+    /// The key of a lost row is unknown, so the change feed cannot report its removal. A new epoch
+    /// tells the feed's consumers to start over.
     @Test func `a lost row starts a new feed epoch`() async throws {
         try await centre.put(menu, "k", "v")
         let store = try await syncedStore()
@@ -178,6 +180,7 @@ private let prices = Scope("prices@site/s1")!
             """)
         let reopened = try mesh.store(identity)
         try reopened.scrubAll()
+        // Commit 1 is restored from its copy, so only commits 3 and 4 are signed again.
         #expect(reopened.reader.statistics.counts.resigned == 2)
         #expect(try reopened.reader.lostRecordCount() == 0)
         #expect(try await reopened.reconcile(with: centre) != nil)
@@ -274,6 +277,7 @@ private let prices = Scope("prices@site/s1")!
             }
             request = chunk.rest
         }
+        // Of the 600 commits, only the corrupt one may be missing.
         #expect(sent.count >= 599)
     }
 
@@ -352,6 +356,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try newcomer.root(of: prices) == root && newcomer.text(prices, "b") == "1")
     }
 
+    /// The correct merge kind is 1 (register). Kind 2 is a log, and kind 9 does not exist.
     @Test(arguments: ["merge = 2", "merge = 9", "merge = 2, sum = 0"])
     func `a corrupt merge kind is restored from the commit's policy`(sql: String)
         async throws

@@ -5,9 +5,10 @@ internal import MeshAPI
 /// Decides what a sink sends and when, until each delivery is confirmed or a dead letter.
 ///
 /// A refusal can be the fault of the event or of the target. A refused delivery is therefore only a
-/// *suspect*, and becomes a dead letter when a later one is confirmed or the batch ends. After too
-/// many refusals in a row, the queue takes them back and pauses. It then acts as a circuit breaker,
-/// and *probes* the target with them at long intervals. Times come from a monotonic clock.
+/// *suspect*, and becomes a dead letter when a later delivery is confirmed or the batch ends. After
+/// too many refusals in a row (a *streak*), the queue requeues the refused deliveries and pauses.
+/// Like a circuit breaker, it then *probes* the target by resending them at long intervals. Times
+/// come from a monotonic clock.
 package struct DeliveryQueue: Sendable {
     private static let probeLengthMax = 8 * RefusalStreak.limit
 
@@ -43,7 +44,7 @@ package struct DeliveryQueue: Sendable {
     private var isHalted = false
     /// How many refusals end the next probe. It grows, to get past events that really are bad.
     private var probeLength = RefusalStreak.limit
-    /// How many refusals after `resume` become dead letters at once, and how many of those remain.
+    /// After `resume`, the next `size` refusals become dead letters at once; `left` counts down.
     private var refusalBudget = (size: 0, left: 0)
 
     package init() {}

@@ -13,6 +13,8 @@ enum CatalogQuery {
         """
 
     /// Takes the names of the schema, table, publication and slot, and returns a `SourceCatalog`.
+    /// `root` is the table, and `family` adds its partitions. `attached` and `altered` hold
+    /// transaction IDs, which change when a partition is reattached or the publication is altered.
     static let source = """
         WITH RECURSIVE root AS (
           SELECT c.* FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace

@@ -33,7 +33,7 @@ final class ChangeStream {
             """)
     }
 
-    /// Waits up to a second. Returns nil while it is still rereading what the checkpoint covers.
+    /// Waits up to a second for a batch. Returns nil while rereading already checkpointed changes.
     func next(matches: inout MatchTally) throws -> Received? {
         let deadline = ContinuousClock.now + .seconds(1)
         var isDrained = false
@@ -89,6 +89,7 @@ final class ChangeStream {
         }
     }
 
+    /// Queries columns from the table. Values from a later transaction are marked as read ahead.
     private func read(_ lookup: RowLookup) throws -> [ColumnValue]? {
         try awaitVisibility()
         guard let row = try database.read(lookup, from: mapper.table) else { return nil }
@@ -96,6 +97,7 @@ final class ChangeStream {
         return row.values
     }
 
+    /// Waits until queries see the streamed transaction, which a synchronous replica can delay.
     private func awaitVisibility() throws {
         if isTransactionVisible { return }
         let deadline = ContinuousClock.now + .seconds(5)

@@ -43,7 +43,7 @@ struct RabbitMQTopology {
     }
 
     /// Elects one bridge by declaring an exclusive queue. An exclusive consumer would not work:
-    /// quorum queues ignore the flag, and other queues could no longer be shared on purpose.
+    /// quorum queues ignore that flag, and on other queues it would lock out legitimate consumers.
     private mutating func lock(on connection: RabbitMQConnection) throws {
         let targetHash = Fingerprint.of([settings.exchange, settings.queue ?? ""]).prefix(8)
         let name = "\(client)-lock-\(targetHash)"

@@ -86,7 +86,7 @@ struct SourceRunner: Sendable {
                 try WriteGrants(token.allow).require(target: target, letters: mesh.namespace)
             }
             guard let (namespace, site, key) = settings.mapping.sample else { return }
-            // No record has this ETag, so the write fails after its permission was checked.
+            // Test the permission on a sample key. No record has this ETag, so nothing is written.
             let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
             let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
             _ = try await mesh.site.withShardFailover { try await $0.batch(batch) }

@@ -6,8 +6,8 @@ import MeshClient
 import MeshCore
 import MeshStore
 
-/// The writes that a preview has shown, in batches. They wait in an unlinked file, so a namespace
-/// of any size needs little memory.
+/// The batches of writes that restore a namespace from a backup. Between the operator's preview and
+/// the restore they wait in an unlinked file, so a namespace of any size needs little memory.
 final class RestorePlan {
     private static let (writesMax, byteCountMax) = (500, 512 << 10)
 

@@ -15,7 +15,7 @@ struct ChannelSchedule {
 
     init(_ channel: String, in view: ContentView) {
         releases = view.channels.first { $0.channel == channel }?.releases ?? []
-        // Servers of version 2662e05 do not report their time.
+        // Older servers do not report their time, so this host's clock is the fallback.
         now = view.localTime ?? LocalMinute.text(at: Int64(Date().timeIntervalSince1970))
     }
 
@@ -28,8 +28,8 @@ struct ChannelSchedule {
 
     func isFuture(_ release: ReleaseView) -> Bool { release.time > now }
 
-    /// Returns the release that keeps this one from activating. Servers activate the newest release
-    /// that is due, so that is any newer one for the same sites that is due no later.
+    /// Returns a newer release that covers the same sites and is due no later than `release`.
+    /// Servers activate the newest release that is due, so they then skip `release`.
     func replacement(of release: ReleaseView) -> ReleaseView? {
         releases.drop { $0.release != release.release }.dropFirst().first { later in
             !later.isHalted && later.time <= max(release.time, now)

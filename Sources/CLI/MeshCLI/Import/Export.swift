@@ -89,7 +89,7 @@ struct Export: AsyncParsableCommand {
         return (policies.first { $0.current == true } ?? policies.first)?.audience
     }
 
-    /// The audiences under which there are records, such as `all` or `site/s1`.
+    /// The audiences (sets of replicating sites) that have records, such as `all` or `site/s1`.
     private func scopes(_ client: NodeClient) async throws -> [String] {
         try await NamespaceScopes(reachableOf: namespace, client.quiet).scopes
             .map { String($0.description.dropFirst(namespace.count + 1)) }

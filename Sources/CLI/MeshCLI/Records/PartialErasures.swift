@@ -46,7 +46,8 @@ struct PartialErasures {
         return (views.sorted { ($0.beforeMs, $0.id) > ($1.beforeMs, $1.id) }, missing)
     }
 
-    /// A shard that holds the scope and has not reported counts as one unconfirmed server.
+    /// Sums the shards' reports on one erasure. `holders` counts the servers that must confirm it,
+    /// and a shard that holds the scope but has not reported adds one.
     private func merged(_ parts: [ErasureView], missing: [MissingRange]) -> ErasureView {
         var view: ErasureView = parts[0]
         if let site = Scope(view.scope)?.siteName, site != partitions.status.centre {

@@ -2,21 +2,21 @@
 
 internal import MeshCore
 
-/// Something that a server is waiting for and that has to cross the WAN.
+/// An event that a server awaits, and that depends on its site's gateway carrying WAN traffic.
 enum Demand: Hashable, Comparable, CustomStringConvertible {
     /// The gateway answers promptly on a replication link, and the centre answers the gateway.
     case route
     /// The centre confirms a log of the site. One author's progress says nothing about another's.
     case upload(LogName)
-    /// Records arrive that other servers report.
+    /// Missing records arrive, which other servers have reported having.
     case download(Scope)
     /// The files of a content release (a published set of files) arrive.
     case release(Digest)
     /// A signed report of the centre arrives. Without one, missing records would go unnoticed.
     case centreReport
 
-    /// How long it may make no progress. A gateway reads its own copy of a release's unchanged
-    /// files before it passes on the first chunk.
+    /// How long the demand may go without progress. A release gets longer, because the gateway
+    /// reads its own copy of the unchanged files before it forwards the first chunk.
     var timeout: Duration {
         if case .release = self { .seconds(20) } else { .seconds(12) }
     }

@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// Schedules and numbers the multicast beacons by which servers discover each other on a LAN.
 ///
-/// The first beacons follow each other quickly, so that servers that start together link within a
-/// second. Later the interval grows with the site, which sends at most about three a second.
+/// The first beacons are frequent, so that servers that start together link within a second. Later
+/// the interval grows with the site's size, so a whole site sends at most about three a second.
 struct BeaconTimer {
     private var next: Instant
     private var sent: UInt64 = 0

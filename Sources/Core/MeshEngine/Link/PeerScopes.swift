@@ -8,10 +8,10 @@ extension LinkMachine.Peer {
     /// Built-in namespaces that servers before wire version 3 have no policy for.
     private static let laterNamespaces: Set = ["_ended", "_erasures", "_fleet"]
 
-    /// Whether the peer knows of groups other than those in tickets.
+    /// Whether the peer understands changes to a site's groups that were made after enrolment.
     var followsFleetChanges: Bool { wireVersion >= LinkSpecification.fleetChangesVersion }
 
-    /// Whether the peer receives purge lists and erasures.
+    /// Whether the peer receives purge lists and erasures, which both name records to remove.
     var canPurge: Bool { wireVersion >= 3 }
 
     /// Whether a scope's records may be exchanged with this peer.

@@ -19,7 +19,7 @@ package struct PeerStatus: Sendable {
     package let syncState: PeerSyncState
     /// How fast the peer stores the current backlog.
     package let transferRate: TransferRate
-    /// User records that were sent since it was last heard.
+    /// The user records sent to the peer since this server last heard from the peer.
     package let recordsUnanswered: UInt64
     package let recordsInFlight: UInt64
 }

@@ -3,11 +3,16 @@
 package import MeshCore
 
 /// The value of a counter: the sum of its per-node cells, with duplicate increments counted once.
+///
+/// A *cell* is a record in which one node totals its increments. It has an entry, or *state*, for
+/// each writer generation (a period in which the node appends to the same log). A state lists its
+/// recent increments, which reveals a retry that another node has also applied.
 package struct CounterSum: Sendable {
     /// Clamped to `CounterSpecification.amountMax`, which only hostile servers exceed.
     package let value: Int64
 
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
+        // Start with amounts that nodes cancelled as duplicates, but whose other copy is missing.
         // The totals of many generations can overflow 64 bits.
         var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
         if let disjoint = Self.disjointSum(cells.map(\.cell)) {
@@ -64,8 +69,8 @@ package struct CounterSum: Sendable {
 }
 
 extension CounterCell {
-    /// Makes states of one generation disjoint. Returns the latest, followed by the increments that
-    /// each forked state adds to those before it.
+    /// Removes the overlap between states of one generation, so that their totals can be added.
+    /// Returns the latest state, then each forked state reduced to the increments not yet counted.
     static func union(_ states: [Entry]) -> [Entry] {
         // The order depends only on the states, so all servers compute the same value.
         let sorted = states.sorted { item, other in
@@ -79,7 +84,7 @@ extension CounterCell {
         for state in sorted.dropFirst() {
             guard var extra = state.subtracting(latest) else { continue }
             // Two states of the same branch of a fork can list the same increment.
-            // Bounded: a cell lists at most 64 amounts, each below 2^53.
+            // Bounded: a cell lists at most 64 amounts below 2^53, so their sum is below 2^59.
             for item in extra.recent where !divergent.insert(item).inserted {
                 extra.total -= item.amount
             }

@@ -4,10 +4,12 @@ package import MeshCore
 
 /// A record's causal context: the version vector of the versions of its key that it supersedes.
 ///
-/// An entry covers its log up to a sequence number, and also what that log's writer generation
-/// inherited (see `NodeGenerations`). The writer's own history is implied and not listed. For other
-/// nodes, every generation in a replaced version's dot or context gets its own entry. No entry
-/// therefore depends on another one, which a revocation could invalidate.
+/// Each entry is a *dot*: an author (a node and one of its writer generations) and a sequence
+/// number. It covers the author's log up to that number, and the node's earlier logs that the
+/// generation declared as seen (see `NodeGenerations`). The writer's own history is implied.
+///
+/// For other nodes, every generation in a replaced version's dot or context gets an entry, even if
+/// another entry covers it, because a revocation could invalidate that other entry.
 package struct Context: Hashable, Sendable {
     package static let entriesMax = 4096
 

@@ -17,7 +17,8 @@ package protocol PurgePlan {
     /// The sequence numbers to add to the purge lists.
     var additions: [Author: SequenceSet] { get }
 
-    /// See `ScopeLists.misdated`.
+    /// The last expired entry of each log whose timestamp was in the future. An erasure covers
+    /// records up to a timestamp, so it has to name these entries separately.
     var misdated: [Author: SequenceSet] { get }
 }
 
@@ -59,7 +60,7 @@ package struct DropPlan: PurgePlan {
     private let isClockConfirmed: Bool
     package private(set) var additions: [Author: SequenceSet] = [:]
 
-    /// - Parameter droppedAt: When the policy arrived here.
+    /// - Parameter droppedAt: When this server stored the policy that drops the namespace.
     package init(_ rule: PurgeRule, droppedAt: FeedPosition, _ evidence: PurgeEvidence) {
         (self.rule, self.droppedAt) = (rule, droppedAt)
         isClockConfirmed = evidence.canMeasure(PurgeRule.lateWriteGrace)

@@ -28,7 +28,7 @@ final class RequestIdentity: Sendable {
         Hex.encode(id) + " " + scope.description
     }
 
-    /// The entry of a request that a neighbour's records show.
+    /// The entry of a request that a neighbour (another server of this site) has applied.
     static func neighbourEntry(_ id: [UInt8], in scope: Scope) -> String {
         IdempotencyEntry.neighbourPrefix + ownEntry(id, in: scope)
     }
@@ -40,7 +40,7 @@ final class RequestIdentity: Sendable {
 }
 
 extension IdempotencyEntry {
-    /// Represents a counter's key in an entry's name. It is a hash, since entries outlive erasures.
+    /// Hashes a counter's key for an entry's name, because the entry outlives the key's erasure.
     package static func nameSuffix(forKey key: [UInt8]) -> String {
         "#" + Hex.encode(Blake2b.hash(key).array.prefix(16))
     }
@@ -79,7 +79,7 @@ enum IncrementEntries {
 
     /// The entry for an increment that the cell at `dot` counts.
     ///
-    /// - Parameter count: For an increment of this server, how many its generation had applied.
+    /// - Parameter count: For a local increment, the number of increments in its generation so far.
     static func entry(
         _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
     ) -> IdempotencyEntry {
@@ -89,8 +89,8 @@ enum IncrementEntries {
         return IdempotencyEntry(request: hash(increment), receipts: [receipt], trace: trace)
     }
 
-    /// Whether a live cell counts an entry's increment. A rebuild can save the entry and lose the
-    /// cell. For an older entry without a count, the generation only has to be present.
+    /// Whether a live cell includes an entry's increment. A database rebuild can recover the entry
+    /// but lose the cell. If the entry has no count, any increment of its generation suffices.
     static func isCounted(_ entry: IdempotencyEntry, among versions: [HeldVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false
@@ -114,7 +114,8 @@ enum IncrementEntries {
         versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }
 
-    /// The entry after this server has cancelled its copy: it gains a receipt without a dot.
+    /// Marks that this server has undone its increment, because another server applied the same
+    /// request. The mark is an extra receipt without a dot (record ID).
     static func cancelled(_ entry: IdempotencyEntry, at stamp: HybridTime) -> IdempotencyEntry {
         IdempotencyEntry(
             request: entry.request,

@@ -6,8 +6,11 @@ internal import MeshReplication
 /// Decides what a writer generation may claim to have seen of this node's logs in one scope.
 ///
 /// The node begins a generation, with a new log, whenever it may have lost writes. The log's first
-/// commit can inherit a *lineage*: a chain of earlier generations, which version vectors then need
-/// not name. A lineage is *open* until it is continued or summarised. See the article `Lineages`.
+/// commit can list a *lineage*: a chain of earlier generations. The new generation *inherits* their
+/// records, so its writes supersede them without naming them in a version vector.
+///
+/// A *summary* is a commit that only lists a lineage, so that its obsolete logs can be deleted. A
+/// lineage is *open* until it is continued or summarised. See the article `Lineages`.
 struct OwnLogs {
     struct LineageChoice {
         let inherited: [Inheritance]
@@ -26,8 +29,9 @@ struct OwnLogs {
     /// Chooses what the generation's first commit inherits: the longest open lineage that is not
     /// full, and of which this node has seen every record.
     ///
-    /// Inheriting nothing is always correct, because contexts then name what they supersede. The
-    /// generation that fills its lineage summarises the others, so the latest is never summarised.
+    /// Inheriting nothing is always correct, because each write's version vector then names what it
+    /// supersedes. A generation that brings its lineage to `lengthMax` summarises the other open
+    /// lineages, but never its own.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
         let open: [[Inheritance]] = family(in: work).openLineages(except: author.generation)
         let chosen: [Inheritance] =

@@ -23,7 +23,8 @@ struct BackupLog: Sendable {
 
     func recordCompletion() throws { try record(.completed) }
 
-    /// The first call with a limit starts the period in which the first backup is due.
+    /// The first call with a `limit` stores the current time, from which the first backup falls
+    /// due.
     func status() throws -> BackupStatus {
         let notes: [(name: [UInt8], value: [UInt8])] = try store.notes.all(.backup)
         func time(of event: Event) -> UInt64? {

@@ -24,7 +24,8 @@ struct FileScrub {
         return storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
     }
 
-    /// Removes from this host's index what other hosts erased while they held the store's lease.
+    /// Applies to this host's query index the erasures that ran while another host was the writer
+    /// of the shared store.
     func finishInherited() async throws {
         if store.leased != nil { try await IndexScrub(of: index.follower).run() }
     }

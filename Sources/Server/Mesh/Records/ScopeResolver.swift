@@ -36,8 +36,8 @@ struct ScopeResolver {
 
     /// Resolves what a request selects from several namespaces and sites; an empty list means all.
     ///
-    /// - Returns: a warning if this node holds only some of it, as when all sites share the
-    ///   configuration of a connector.
+    /// - Returns: a warning if this node holds only part of the selection. That is not an error,
+    ///   because all sites may share one connector configuration.
     /// - Throws: if a namespace is unknown, or this node holds none of the selection.
     func resolve(namespaces: [String], sites: [String]) throws -> String? {
         var refusal: MeshError?
@@ -50,8 +50,8 @@ struct ScopeResolver {
                 refusal = refusal ?? error
             }
         }
-        // A request can name thousands of sites, so only a sample is checked: each site with its
-        // own grant, one other site inside this shard's range, and one outside it.
+        // A request can name thousands of sites, so check only those that this node's ticket names
+        // in a grant, plus one other site inside this shard's range and one outside it.
         let ticket: Ticket = store.fleet.certificate.ticket
         let granted: [Audience] = ticket.grants.compactMap(\.audience)
         var sample: [String] = sites.filter { granted.contains(.site($0)) }

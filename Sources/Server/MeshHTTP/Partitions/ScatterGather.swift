@@ -17,7 +17,7 @@ struct ScatterGather: Sendable {
         let missing: [MissingRange]
         let map: PartitionMap
 
-        /// The items of all shards, each from the owner of its site only.
+        /// Collects the items of all shards, taking each only from the shard that owns its site.
         func owned<Item>(_ items: (View) -> [Item], site: (Item) -> String) -> [Item] {
             byPartition.sorted { $0.key < $1.key }.flatMap { partition, view in
                 items(view).filter { map.share(of: site($0)).owner == partition }

@@ -11,6 +11,10 @@ internal import MeshTrust
 ///
 /// Frequent changes are buffered. A rare one runs as its own statement; if it touches buffered
 /// tables, it calls `flush` first.
+///
+/// A *loser* is the commit that lost when a log forked. In the SQL, `batch` holds commits, `hole`
+/// lists records that need repair, `life` is the writer generation, `arrival` is a record's feed
+/// position, and `share` is a superseded record's undo quota (NULL for a live record).
 final class ChangeWriter {
     var state: WriterState
     /// The Merkle tree leaves whose hashes have to be recomputed.

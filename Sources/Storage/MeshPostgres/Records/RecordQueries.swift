@@ -20,7 +20,10 @@ struct RecordRow {
     var scoped: ScopedVersion { ScopedVersion(scope: log.scope, held: held) }
 }
 
-/// Reads records. `OFFSET 0` in a lateral subquery keeps it one index lookup per batch entry.
+/// Reads records. `OFFSET 0` makes a lateral subquery do one index lookup per row of the batch `u`.
+///
+/// The columns `arrival` and `gone` are the feed positions at which a record was stored and
+/// superseded. `share` is the undo quota that retains a superseded record, and NULL for a live one.
 struct RecordQueries {
     private static let columns: SQL =
         "scope, author, sequence, id, bytes, key, merge, arrival, share, gone"

@@ -91,6 +91,7 @@ enum ExternalCopy {
         var header = try file.read(pageSize, at: 0)
         // Removes the traces of copying, so that later corruption of this page leads to a rebuild.
         for offset in journalOffsets { header[offset] = writeAheadLog }
+        // This makes the big-endian cookie at least 256, which exceeds `ownCookieMin`.
         header[cookieOffset + 2] |= 1
         try write(header, at: 0)
         try sync()

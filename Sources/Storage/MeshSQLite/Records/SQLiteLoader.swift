@@ -9,6 +9,10 @@ internal import MeshStore
 /// Loads a `ReadSet`, the data that a transaction step has requested.
 ///
 /// SQLite runs in this process, so a loop of prepared statements needs no batching.
+///
+/// A *family* is one node's logs in one scope, a *loser* is the commit that lost when a log forked,
+/// and a *share* (column `undo`) is a quota for keeping superseded records. In the SQL, `life` is a
+/// writer generation, `gone` is when a record was superseded, and `damage` lists records to repair.
 struct SQLiteLoader {
     private let snapshot: SQLiteSnapshot
     private let responses: IdempotencyTable

@@ -4,6 +4,7 @@ internal import CSQLite
 internal import MeshStore
 
 extension Corruption {
+    /// SQLite's extended result code `SQLITE_IOERR_SHORT_READ`.
     private static let shortRead = SQLITE_IOERR | 2 << 8
 
     var error: StoreError { .database(code: SQLITE_CORRUPT, message: cause) }

@@ -30,6 +30,7 @@ struct RawRow {
     ) throws {
         guard let kind = PageKind(rawValue: page.bytes[0]) else { return }
         let childPointer = kind == .indexInterior ? 4 : 0
+        // Header bytes 3 and 4 count the cells. A cell and its pointer take at least 6 bytes.
         for cell in 0..<min(page.bytes.bigEndian(at: 3, width: 2), usableSize / 6) {
             let offset = page.bytes.bigEndian(at: 8 + childPointer + 2 * cell, width: 2)
             let row = try RawRow(
@@ -86,6 +87,7 @@ struct RawRow {
         var body = payload[end...]
         while let type = Self.varint(&header) {
             guard type >= 0, values.count < Self.maxColumns else { return false }
+            // `type` is SQLite's serial type. From 12 on, it encodes a blob's or text's length.
             let width = type >= 12 ? (type - 12) / 2 : [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0][type]
             guard width <= body.count else { return false }
             let field = Array(body.prefix(width))
@@ -109,7 +111,7 @@ struct RawRow {
         shape.append(letter)
     }
 
-    /// How much of a payload is stored in the cell; the rest is on overflow pages.
+    /// The payload bytes stored in the cell, not on overflow pages. Section 1.6 has the formula.
     private static func localSize(of size: Int, hasRowID: Bool) -> Int {
         let most = hasRowID ? usableSize - 35 : (usableSize - 12) * 64 / 255 - 23
         if size <= most { return size }

@@ -23,11 +23,12 @@ final class ReadCaches: Sendable {
     /// Valid for one feed position, so it needs no invalidation.
     let bookmarks = Mutex(BookmarkCache())
     let counts = CountCache()
-    /// Validity flags for external caches, by the key's hash. A collision only invalidates early.
+    /// Flags that tell caches outside the store that a key has changed. They are indexed by the
+    /// key's hash, so a collision only invalidates an entry early.
     fileprivate let watches: ScopedCache<Int, Never> = ScopedCache(capacity: 32_768)
     fileprivate let access: Mutex<Validity> = Mutex(Validity())
 
-    /// Call after a commit and before its jobs are answered.
+    /// Call after a commit, and before its writes are acknowledged.
     func invalidate(_ touched: TouchedKeys, policies touchesPolicies: Bool) {
         keys.invalidate(touched) { $0 }
         lists.invalidate(touched)
