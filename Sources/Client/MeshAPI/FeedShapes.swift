@@ -60,7 +60,8 @@ public struct FeedRequest: Codable, Sendable {
     public var start: Start?
     /// True resets every scope, so that all current records are sent again.
     public var reset: Bool?
-    /// True adds an `erasure` event with `erased` for each erasure, even one that was missed.
+    /// True adds an `erasure` event with `erased` for each erasure, including those that happened
+    /// while the consumer was disconnected.
     public var erasures: Bool?
     /// With `erasures`, true adds an event with `key` and `erased` for each key that the server
     /// erases while the consumer is connected.
@@ -103,7 +104,7 @@ public struct FeedPage: Codable, Sendable, SnakeCaseKeyed {
     public var caughtUp: Bool
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
-    /// By scope, the log entries that this page's progress passes because they expired unread.
+    /// By scope, how many log entries this page skips because they expired before they were read.
     /// The counts include keys outside the prefix. It is nil if there are none.
     public var expired: [String: UInt64]?
 

@@ -16,9 +16,9 @@ package struct ChannelHealth: Sendable {
     package let channel: String
     /// How the server's status compares with `intended`.
     package let state: State
-    /// The newest release that is due and open to the server; nil if there is none.
+    /// The newest release whose start time and rollout stage have come for the server, if any.
     package let intended: ReleaseNumber?
-    /// The newest release that is open to it and that it does not serve, whether due or not.
+    /// The newest release that the server's stage allows but it does not serve, even if not due.
     package let pending: ReleaseNumber?
     /// What the server last reported; nil if it never has.
     package let status: ChannelProgress?
@@ -37,7 +37,7 @@ package struct ChannelHealth: Sendable {
             intended: intended, pending: pending, status: status)
     }
 
-    /// The issue of the named server, if this state is one.
+    /// The health issue to report for the server; nil unless it is behind or has failed.
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }
         let release = state == .failed ? status?.target : pending ?? status?.target

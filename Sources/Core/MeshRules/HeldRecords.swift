@@ -52,7 +52,7 @@ package struct HeldCommit: Sendable {
 
     package let header: CommitHeader
     package let signature: Signature
-    /// Lists the Merkle leaves that have rows here, live or superseded, and the others' hashes.
+    /// A Merkle proof, which says which records are stored here and has hashes for the rest.
     package let proof: CommitProof
     /// Recovers the hash of a lost record.
     package let parity: LeafParity

@@ -2,10 +2,10 @@
 
 package import MeshCore
 
-/// The heads of one node's logs in one scope, by generation.
+/// The heads (current ends) of one node's logs in one scope, by writer generation.
 ///
 /// A node gains a log with each reboot, and every transaction shares this value with the store's
-/// cache. The head that changed last is kept apart, so that moving it copies none of the others.
+/// cache. The last changed head is kept outside the dictionary, so updates cause no copy-on-write.
 package struct LogHeads: Sendable {
     private var others: [WriterGeneration: LogHead]
     private var latest: (generation: WriterGeneration, head: LogHead?)?

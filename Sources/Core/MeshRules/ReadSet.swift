@@ -23,7 +23,7 @@ package struct UnlistedCommits: Sendable {
     package let commits: [CommitHeader]
     /// The log's last header, if it is unlisted.
     package let end: CommitHeader?
-    /// The evidence that remains without its unlisted headers; nil if it has no such header.
+    /// The log's stored proofs of a fork or its length, less the unlisted ones; nil if unchanged.
     package let evidence: [SignedHeader]?
 
     package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]?) {
@@ -67,6 +67,11 @@ package enum CorruptItem: Hashable, Sendable {
 }
 
 /// The reads that a transaction needs next, batched so that they take one database round trip.
+///
+/// A record is *live* until another supersedes it. It is then retained for a while, so that it can
+/// be restored if its successor is revoked. An *undo share* is the quota for the retained records
+/// of one author that one node has superseded. A *family* is one node's logs in one scope. A log
+/// *forks* if two commits have the same sequence numbers; the *loser* has the higher hash.
 package struct ReadSet: Sendable {
     /// Live versions of keys.
     package var keys: Set<KeyName> = []
@@ -99,8 +104,8 @@ package struct ReadSet: Sendable {
     package var undoShares = false
     /// How many of the oldest superseded records to read from each share.
     package var oldest: [UndoShare: Int] = [:]
-    /// How many live records to read whose commit is lost. Counter cells are left out, because
-    /// rewritten increments would count twice if their server returned with the originals.
+    /// How many live records to read whose commit is lost, so that they can be rewritten. Counters
+    /// are left out, as increments would count twice if their server returned with the originals.
     package var unproven = 0
     /// Idempotency entries, by name.
     package var idempotency: Set<String> = []
@@ -151,7 +156,7 @@ package struct ReadResults: Sendable {
     package var undoShares: [UndoShare: UndoUsage] = [:]
     package var idempotency: [String: IdempotencyEntry] = [:]
     package var metadata: [String: [UInt8]] = [:]
-    /// Nil until an older entry has been evicted.
+    /// Nil as long as none of these entries has been evicted.
     package var oldestOwnEntry: IdempotencyEntry?
     /// For a losing commit, the offsets of the records that are retained for its author. For a
     /// record that this node has rewritten, the set is empty.

@@ -8,8 +8,10 @@ package import MeshTrust
 /// One mutation that a transaction asks of the store, which applies them in order and unchecked.
 ///
 /// The store maintains whatever can be derived from them: feed positions, stale digest leaves, row
-/// checksums and undo usage. A record is *live* until another supersedes it. It is then retained
-/// for a while, so that it can be restored if its successor is revoked.
+/// checksums and quota usage. A record is *live* until another supersedes it. It is then retained
+/// under a quota (`UndoShare`), so that it can be restored if its successor is revoked. A log
+/// *forks* if two commits have the same sequence numbers; the *loser* has the higher hash. A
+/// *notice* is a change feed entry for a key that has changed without a new record.
 package enum StoreChange: Sendable {
     /// Inserts a record, which may be superseded already.
     case insert(NewRecord)
@@ -83,7 +85,7 @@ package struct TouchedKeys: Sendable {
     package private(set) var areUnknown = false
     /// Whether a key of a system namespace may have changed.
     package private(set) var touchesSystemScopes = false
-    /// The keys that may hold a permanent record or its copy, however many other keys there are.
+    /// All touched keys that may hold a `PermanentRecord` or its copy. `namesMax` does not apply.
     package private(set) var permanent: Set<KeyName> = []
     private var lastWhole: Scope?
 

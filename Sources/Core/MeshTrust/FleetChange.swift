@@ -95,12 +95,12 @@ package struct FleetChange: Hashable, Sendable {
     /// The hash of the document. In hexadecimal it is the key of its record.
     package var id: Digest { Blake2b.hash(encoded) }
 
-    /// Whether a current key signed it, or the rotation that retired its key retained it.
+    /// Whether the signing key is current, or is retired but the root document allowlists this.
     package func isValid(under root: RootDocument) -> Bool {
         root.status(of: document.key, as: .enrol, of: document.body, for: .fleet) == .trusted
     }
 
-    /// A total order on the changes of one setting: the later wins, then a removal, then the hash.
+    /// Orders the changes of a setting. The later wins; ties go to a removal, then the lower hash.
     func supersedes(_ other: FleetChange) -> Bool {
         if created != other.created { return created > other.created }
         if isAddition != other.isAddition { return other.isAddition }

@@ -46,7 +46,8 @@ struct Startup {
         return inputs + suspendRights()
     }
 
-    /// Suspends this server's counter rights, as a neighbour may have claimed them during downtime.
+    /// Suspends this server's rights to decrement bounded counters until it has synced, because a
+    /// neighbour may have taken them over while this server was down.
     private func suspendRights() -> [Input] {
         store.attempt("read the releases of counter rights", store.rights.load)
         store.attempt("read the inherited counter rights", store.rights.loadInherited)

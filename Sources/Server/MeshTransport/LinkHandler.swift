@@ -26,7 +26,9 @@ final class SharedBuffers: Sendable {
 
 /// Runs one `LinkMachine` on a TCP connection, and enforces its timeouts and memory limits.
 ///
-/// It is a channel handler because NIO's async channels cost six times as much.
+/// On a link between sites, a `Multiplexer` interleaves urgent messages with blocks of bulk data.
+/// The blocks of incomplete messages are *retained*, so that the peer's next link can resume them.
+/// This is a channel handler because NIO's async channels cost six times as much.
 final class LinkHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never
@@ -115,6 +117,7 @@ final class LinkHandler: ChannelDuplexHandler {
         reason = "the handshake timed out"
         hasTimedOut = true
         reportStall()
+        // A silent peer may be a web server. The probe makes it respond, for a clearer error.
         guard let probe = machine.probe() else { return context.close(promise: nil) }
         write(probe, context)
         setDeadline(within: .seconds(1) + TCPStatus(of: context.channel).roundTrip * 2, context)

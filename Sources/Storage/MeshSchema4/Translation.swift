@@ -9,8 +9,9 @@ internal import MeshTrust
 ///
 /// Each server converts its own copy, and all must produce the same commits although they hold
 /// different records. So the record at sequence `n` becomes a commit of its own at `2n + 1`, signed
-/// by a derived `ArchiveIdentity`. The gaps look like superseded commits, so no hash chain has to
-/// link the records. Sequence 1 is an empty commit that opens the log.
+/// by an `ArchiveIdentity`, a stand-in author whose key derives from the operator's keys. Peers
+/// take the unused even numbers for commits that were superseded and dropped, so they expect no
+/// hash chain from one record to the next. Sequence 1 is an empty commit that opens the log.
 struct Translation {
     private let keys: Schema4Migration.Keys
     private var archives: [NodeID: ArchiveIdentity] = [:]
@@ -36,7 +37,7 @@ struct Translation {
         let author = Author(
             node: archive(of: old.author.node).node,
             generation: WriterGeneration(random: old.author.generation.value))
-        // Bounded: `min` prevents an overflow. Only a forged sequence number is that large.
+        // Bounded: `min` caps a forged sequence number at a quarter of the maximum before doubling.
         return Dot(author: author, sequence: 2 * min(old.sequence, Dot.sequenceMax / 4) + 1)
     }
 
@@ -72,8 +73,9 @@ struct Translation {
 
     /// Returns summaries: empty commits that list a server's logs in order, each with its end.
     ///
-    /// In schema 4, a server's later log superseded its earlier ones, which a summary now declares.
-    /// Summaries merge, so servers that know different log ends do not contradict each other.
+    /// In schema 4, a server's later log implicitly superseded its earlier ones. Now a summary must
+    /// declare that order (the *lineage*). Summaries merge, so servers that know different log ends
+    /// do not contradict each other.
     func summaries(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
         guard let node = ends.first?.author.node else { return [] }
         let archive = archive(of: node)
@@ -139,7 +141,7 @@ struct Translation {
         // The earliest definition used to win and now the latest does, so time is reversed. The
         // results lie before 2005, and any policy signed later takes precedence.
         let latest: UInt64 = 1 << 40
-        // Bounded: `min` prevents an underflow.
+        // Bounded: the amount subtracted is at most `latest`.
         let created = latest - min(old.stamp.milliseconds / 4, latest)
         var signed = old
         signed.body =

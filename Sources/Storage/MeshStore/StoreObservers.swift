@@ -13,7 +13,7 @@ package struct StoreObservers: Sendable {
     package var changed: @Sendable (FeedUpdate) -> Void = { _ in }
     /// Nodes were revoked, and their invalid records have been removed.
     package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
-    /// Groups or seeds were changed. The argument merges only the new changes.
+    /// Groups or seed addresses have changed. The argument holds only the new changes.
     package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
     /// Corrupt records were removed, and should be fetched from peers.
     package var corruptionFound: @Sendable () -> Void = {}
@@ -63,9 +63,9 @@ extension StoreReader {
         report(result, of: operation)
     }
 
-    /// Reports that a list was cut off at its limit, for callers that must go on with a part.
+    /// Reports that a list was cut off at its limit, when the caller continues without the rest.
     ///
-    /// - Parameter items: names them in the plural.
+    /// - Parameter items: what the list contains, as a plural noun.
     package func reportTruncation(of items: String, at limit: Int) {
         observers.operationFailed(
             "read all \(items)", StoreError.limit("only the first \(limit) are read"))

@@ -15,6 +15,7 @@
                 else { throw X509Error("the certificate has an invalid validity period") }
                 var hash: [UInt8] = Array(repeating: 0, count: Int(SHA256_DIGEST_LENGTH))
                 SHA256(bytes, length, &hash)
+                // Blank the fields that a renewal changes, so that `fixedFields` stays the same.
                 try set(serial: 1, validity: 0...0, in: x509)
                 return X509Certificate(
                     der: Array(bytes.prefix(length)), fingerprint: hash,

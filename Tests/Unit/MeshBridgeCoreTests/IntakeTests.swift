@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `a resume allows ten more dead letters, and a skip or a timeout one`() {
+    @Test func `a paused queue allows ten dead letters after a resume, but otherwise only one`() {
         var intake = makeQueue(Array(repeating: "a?", count: 40))
         var counts = [storeLetters(&intake)]
         for wake in [IntakeQueue.WakeReason.timedOut, .skipped, .resumed] {

@@ -203,6 +203,8 @@ extension [Effect] {
             let input = waitFor(.site(2), number, within: .milliseconds(450), at: harness)
             #expect(harness.step(input).timers.isEmpty)
         }
+        // The engine ticks every 200 ms, and sets the timer once a deadline is under 300 ms away.
+        // At the first tick, 250 of the 450 ms remain.
         #expect(harness.wait(0.4).timers == [.milliseconds(250)])
         harness.now = harness.now.advanced(by: .milliseconds(50))
         #expect(harness.step(.writeTimerFired).acknowledged.map(\.number) == [1, 2, 3])
@@ -254,7 +256,7 @@ extension [Effect] {
 
     // MARK: Of others' writes
 
-    @Test func `waits for the store's result without a lookup, unless that fails`() throws {
+    @Test func `of a commit that is being stored needs a lookup only if storing fails`() throws {
         var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
         let (id, _) = harness.link(own.certificate, dialled: false)
         var outcome = IngestOutcome()
@@ -309,6 +311,8 @@ extension [Effect] {
         for sequence: UInt64 in [1, 9, 5] {
             _ = requests.add(ownCommit.log, through: sequence, by: 7)
         }
+        // Peer 7 waits for sequence numbers 1 to 9. It is acknowledged when the log reaches 3, not
+        // again while the log stays there, and finally when the log reaches 20.
         let effects = [3, 3, 20].map { requests.take(ownCommit.log, through: $0) }
         #expect(effects == [[7], [], [7]])
         #expect(requests.isEmpty)

@@ -13,7 +13,8 @@ import Testing
 
 /// Tests how the engine, a server's protocol state machine, manages links and replicates over them.
 /// `EngineHarness` plays the network and the store for the server `own`. `peer` is in the same
-/// site, and `third` is the central server.
+/// site, and `third` is the central server. A site's *gateway* is the server that keeps the WAN
+/// link to the centre, and a *round* is one anti-entropy exchange with a peer.
 @Suite struct `An engine` {
     private let mesh: TestMesh
     private let peerKey: SigningKey
@@ -176,6 +177,7 @@ import Testing
         let big = try mesh.message(own, bytes: 60_000)
         var sent = 0
         for _ in 0..<10 { sent += harness.step(.committed([big])).sent.count }
+        // The second 60 kB commit fills the 100 kB window, so the other eight are not pushed.
         #expect(sent == 2)
         #expect(harness.engine.counters[.pushOverLimit] == 8)
         #expect(harness.engine.peers.first?.recordsInFlight == 2)
@@ -205,6 +207,7 @@ import Testing
             }
             effects = []
         }
+        // The pauses grow to minutes, so the simulated hour has only a few rounds.
         #expect((4...16).contains(syncTurns))
     }
 
@@ -324,7 +327,7 @@ import Testing
     }
 
     @Test(arguments: [("s1", true), ("s1", false), ("hq", true)])
-    func `backfills only its own log, and only to a neighbour`(site: String, isOwn: Bool) throws {
+    func `resends only its own log, and only to a neighbour`(site: String, isOwn: Bool) throws {
         var harness = EngineHarness(own)
         let peer = mesh.identity("other", site: site, central: site == "hq").certificate
         let (id, _) = harness.link(peer, dialled: false)
@@ -359,7 +362,7 @@ import Testing
         #expect(harness.engine.counters[.streamNotGranted] == 1)
     }
 
-    @Test func `verifies one certificate more than it asked for, and no other`() {
+    @Test func `accepts only one unsolicited certificate from a peer`() {
         var harness = EngineHarness(own)
         let (id, first) = harness.link(peer, dialled: false)
         func saves(_ effects: [Effect]) -> Int {

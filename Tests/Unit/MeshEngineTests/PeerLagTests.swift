@@ -111,6 +111,8 @@ import Testing
         rate.confirmed(400, now: time(4))
         #expect(rate.recordsPerSecond(now: time(4)) == nil)
         rate.confirmed(400, now: time(8))
+        // A rate needs 5 seconds of samples. The first sample only marks the start, which leaves
+        // 800 records in 8 seconds.
         #expect(rate.recordsPerSecond(now: time(11)) == 100)
         for second in 9...60 { rate.confirmed(10, now: time(second)) }
         #expect(rate.recordsPerSecond(now: time(60)) == 10)
@@ -125,7 +127,7 @@ import Testing
         #expect(behind(harness) == nil)
     }
 
-    @Test func `is unknown until the last turn, and is cleared while the peer writes`() throws {
+    @Test func `is unknown until a round's last turn, and zero if the peer is only ahead`() throws {
         var harness: EngineHarness = try disconnected(lacking: 3)
         let (id, _) = harness.link(peer, dialled: false)
         var first = SyncSession.Outcome()

@@ -56,7 +56,8 @@ private func outcome(
         #expect(initiator.isIdle)
     }
 
-    @Test mutating func `begins the next window of scopes at once after an equal one`() {
+    /// A round compares a limited range (*window*) of scopes, so many scopes take several rounds.
+    @Test mutating func `begins the next window of scopes at once if the last was in sync`() {
         initiator.begin(now: start)
         let next = initiator.compared(
             session(.initiator), outcome(isInSync: true), areAllEqual: false)
@@ -129,6 +130,7 @@ private func outcome(
         #expect(initiator.isDue(now: start.advanced(by: .seconds(60))))
     }
 
+    /// A log that the receiving side has paused still differs after a round, which is no failure.
     @Test mutating func `does not back off because of paused logs`() {
         let later = start.advanced(by: .seconds(3600))
         for _ in 0..<6 {

@@ -5,8 +5,9 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// A share is a server's rights to decrement bounded counters. A neighbour uses it while the owner
-/// is stopped. If an operator releases an unreachable server, its rights pass to the heir.
+/// A *share* is a server's rights to decrement bounded counters. When its *owner* stops, it lends
+/// the share to a neighbour, which becomes the *holder*. An operator can *release* the rights of an
+/// unreachable server, which then pass to the *heir*: the site's earliest enrolled server, `a`.
 @Suite struct `The handover of a stopping server's counter rights` {
     private typealias Peer = RightsHandover.Peer
 
@@ -34,7 +35,8 @@ import Testing
         return peer
     }
 
-    /// The shares of a, b and c are 1, 10 and 100, so each digit counts the users of one.
+    /// Returns how much `node` may subtract. The shares of `a`, `b` and `c` are 1, 10 and 100, so
+    /// in the sum over all servers, each decimal digit counts the servers that can use one share.
     private func spendable(at node: NodeID, _ directory: RightsDirectory) -> Int64 {
         let cells: [(node: NodeID, cell: CounterCell)] = zip([a, b, c], [Int64(1), 10, 100]).map {
             let addition = Increment(id: UInt64($1), amount: $1)
@@ -47,7 +49,7 @@ import Testing
         return CounterRights(cells, succession: directory.succession(in: scope)).of(node)
     }
 
-    @Test func `never gives a share two users, and ends with each at its owner`() throws {
+    @Test func `never lets two servers use one share, and returns each to its owner`() throws {
         let nodes: [NodeID] = [a, b, c]
         var greatest: Int64 = 0
         for seed in UInt64(0)..<20 {
@@ -77,6 +79,7 @@ import Testing
             }
             #expect(amounts == [1, 10, 100], "seed \(seed)")
         }
+        // At some point a server held a borrowed share, so the test did exercise lending.
         #expect(greatest > 100)
     }
 
@@ -84,6 +87,7 @@ import Testing
         func stop(_ peers: [NodeID: Peer], after seconds: Int) -> RightsHandover {
             RightsHandover(directory(at: c), peers: peers, stoppingFor: .seconds(seconds))
         }
+        // A stopping server lends its share after 1 second, and gives up after 5.
         #expect(stop([a: peer(), b: peer()], after: 0).moves.isEmpty)
         #expect(stop([a: peer(), b: peer()], after: 1).moves.map(\.next.holder) == [a])
         #expect(!stop([a: peer()], after: 4).isFinished)
@@ -99,13 +103,13 @@ import Testing
         }
     }
 
-    @Test func `ends the use of a share before its record is written`() {
+    @Test func `stops the lender from using its share before the transfer is stored`() {
         var giver: RightsDirectory = directory(at: b)
         giver.apply(.surrendered(giver.custody(of: b)))
         #expect(spendable(at: b, giver) == 0)
     }
 
-    @Test func `waits for the last sales of the giver`() throws {
+    @Test func `is accepted only once the lender's last decrements have arrived`() throws {
         var share = ShareCustody(of: b, serial: 1, from: b, to: a)
         share.progress = [scope: [b: 7]]
         #expect(try ShareCustody(decoding: share.encoded, by: b) == share)
@@ -116,19 +120,22 @@ import Testing
                 rules.moves.contains { $0.isAllowed(at: [scope: [b: sum]], members: [a, b]) }
             }
         }
+        // `b` had written 7 records when it offered its share. While `b` is linked, `a` must have
+        // caught up and hold at least 7. Without a link, it must hold exactly 7.
         #expect(accepted(with: [b: peer()]) == [7, 8])
         #expect(accepted(with: [b: Peer()]) == [])
         #expect(accepted(with: [:]) == [7])
     }
 
-    @Test func `overrides a release of the owner, and yields to one of the holder`() {
-        // b has borrowed c's share, and both are unreachable. Releasing c gives a nothing.
+    @Test func `passes a lent share to the heir if its holder is released, not its owner`() {
+        // `b` has borrowed the share of `c`, and both are unreachable. Releasing `c` has no effect.
         let share = ShareCustody(of: c, serial: 2, from: b, to: b)
         var heir: RightsDirectory = directory(at: a, [share], unreachable: [b, c])
         #expect(Set(heir.blockers.values) == [CounterCell.Transfer.shortID(of: b)])
         heir.apply(.released([c]))
         #expect(spendable(at: a, heir) == 1)
-        // Releasing b gives a the share of b at once, but that of c only after it has caught up.
+        // Releasing `b` passes its own share to `a` at once. The borrowed share follows only after
+        // `a` has caught up with its peers and has the last decrements of all former members.
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
         #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)

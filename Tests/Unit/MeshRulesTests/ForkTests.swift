@@ -15,7 +15,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 /// A log forks if its author signs two commits with the same sequence numbers, as a clone or an
 /// attacker can. The lower hash must win everywhere, and the loser's records must not be lost. A
-/// `run` is a message that extends a log, and a `fill` supplies commits behind its end.
+/// `run` is a message that extends a log, and a `fill` supplies commits before its end.
 @Suite struct `A forked log` {
     private let mesh: TestMesh
     private let centre: Store
@@ -77,8 +77,9 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try stores[0].root(of: prices) != centre.root(of: prices))
     }
 
-    /// The long commit overlaps three short ones, and loses only to the second. That one has no
-    /// live records, so no digest reveals it.
+    /// One branch has a long commit that overlaps the three short commits of the other branch. Only
+    /// the second short commit has a lower hash, and so defeats the long one. Its only record is
+    /// overwritten, so comparing digests of live records cannot reveal that commit.
     @Test func `converges when all records of the winning commit are superseded`() async throws {
         let attacker = PeerWriter(mesh.identity("liar"))
         var (long, short): (Commit, [Commit]) = try makeBranches(attacker, 0)

@@ -98,6 +98,8 @@ import Testing
         let builds: [Int] = (1...200).filter { _ in
             (miss(&policy, steps: CompositePolicy.replacementSteps) ?? .skip) != .skip
         }
+        // The number of misses that a build requires doubles from 1 up to 64. So seven builds take
+        // 127 of the 200 misses, and there is room for at most one more.
         #expect((7...8).contains(builds.count), "\(builds)")
     }
 
@@ -105,6 +107,7 @@ import Testing
     func `replaces only an unused index, once the misses cost enough`(unused: Int) {
         var policy = CompositePolicy()
         let early = [miss(&policy, steps: 1), miss(&policy, steps: 1)]
+        // The first miss looks for a free slot and finds none. The second is too cheap to consider.
         #expect(early == [.skip, nil])
         for name in full.dropFirst(unused) { policy.noteUse(of: name) }
         let late = miss(&policy, steps: CompositePolicy.replacementSteps)

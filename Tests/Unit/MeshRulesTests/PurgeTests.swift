@@ -92,7 +92,7 @@ private struct Fleet {
         fleet.pass(days: 8)
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.text(orders, "1") == nil)
-        // The shop has not swept yet, and offers the entry again.
+        // The shop has not purged its copy yet, and offers the entry again.
         try await fleet.sync(fleet.shop)
         #expect(try fleet.centre.text(orders, "1") == nil)
         #expect(fleet.centre.reader.statistics.counts.purgedRefused > 0)
@@ -129,6 +129,7 @@ private struct Fleet {
             try fleet.purge(fleet.centre)
             #expect(try fleet.centre.text(orders, "1") == value)
         }
+        // The change feed's notice of the removal is itself deleted after 30 days.
         func notice() throws -> FeedPosition? {
             try fleet.centre.reader.read { try $0.lastRemoval(through: .end, limit: 1) }
         }
@@ -157,6 +158,7 @@ private struct Fleet {
         try await fleet.sync(fleet.shop)
         try fleet.purge(fleet.shop)
         #expect(try fleet.shop.text(carts, "k") == nil)
+        // A listed value is only hidden at first, and is removed after 30 days.
         fleet.pass(days: 29)
         try fleet.purge(fleet.shop)
         let revocation = Revocation(
@@ -233,6 +235,7 @@ private struct Fleet {
         #expect(
             try bodies.map { try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges }
                 == [[2...PurgeList.span], [(PurgeList.span + 1)...(PurgeList.span + 5)]])
+        // Generations that are equal modulo 16 share one list, which these five overflow.
         let scattered = SequenceSet(stride(from: 1, to: PurgeList.span, by: 2).map { $0...$0 })
         let many = (1...5).map {
             (Author(node: node, generation: WriterGeneration(16 * $0)), scattered)

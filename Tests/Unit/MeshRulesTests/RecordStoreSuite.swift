@@ -40,6 +40,7 @@ private let namespaces: [String: NamespacePolicy] = [
         #expect(try store.text(prices, "b") == nil)
         let page = try store.reader.list(prices, prefix: [], after: nil, limit: 10)
         #expect(page.map(\.key.description) == ["a"])
+        // Of the four records written, the second value of "a" and the tombstone of "b" are live.
         #expect(try store.reader.liveCount(in: prices) == 2)
         #expect(try store.reader.knownCounts()[prices] == 4)
     }

@@ -14,7 +14,8 @@ import Testing
 /// Schema upgrades must be atomic and resumable. The fixture has 20 records at the current schema,
 /// 13, and three invented steps lead to 16. A truncated write-ahead log simulates a crash.
 @Suite struct MigrationTests {
-    /// Each statement fails if it runs twice or before its predecessor.
+    /// Each statement fails if it runs twice or before its predecessor. The column `arrival` is a
+    /// record's position in the change feed, and `gone` is null until the record is superseded.
     private static let steps = [
         "CREATE TABLE expiry(arrival INTEGER PRIMARY KEY); INSERT INTO expiry SELECT arrival FROM record",
         "ALTER TABLE expiry ADD COLUMN deadline INTEGER; CREATE INDEX expiry_due ON expiry(deadline)",
@@ -92,6 +93,7 @@ import Testing
             store.close()
             repeated.insert(runs.withLock { $0 })
         }
+        // Depending on where the log was cut, between none and all three steps had to run again.
         #expect(repeated == [0, 1, 2, 3])
     }
 
@@ -137,7 +139,7 @@ import Testing
         try open([]).close()
     }
 
-    @Test func `a version found only in the log is refused without touching files`() throws {
+    @Test func `a newer schema that is only in the WAL is refused without touching files`() throws {
         let store = try open(Self.migrations)
         defer { store.close() }
         let files = FileManager.default

@@ -13,7 +13,7 @@ import Testing
 /// Policies, erasures and token revocations must stay in force when their author is revoked,
 /// although that removes its log. Each server remembers them, and its `Republisher` writes them
 /// again or copies them to other sites. A central server signs (endorses) copies of token
-/// revocations.
+/// revocations. The tests call the stolen server, which gets revoked, `thief`.
 @Suite struct `Permanent records` {
     private let mesh: TestMesh
     private let tokens = Scope(namespace: AppToken.namespace, audience: .site("s1"))
@@ -85,10 +85,11 @@ import Testing
         republish(Republisher(writer: store.writer), store)
         #expect(try store.text(tokens, honest.revocationKey) == "")
         #expect(try store.text(tokens, junk.revocationKey) == nil)
+        // Only the real token's revocation is still remembered.
         #expect(try store.reader.notes.all(.permanent).count == 1)
     }
 
-    @Test func `keep a namespace dropped at a site, which later sends the centre a copy`()
+    @Test func `keep a namespace dropped after the server that dropped it is revoked`()
         async throws
     {
         let centre = try await mesh.centre(["orders": .orders])
@@ -129,6 +130,8 @@ import Testing
         _ = try await centre.reconcile(with: thief)
         try await revoke(thief, at: centre)
 
+        // The revocation removed the 400-day policy. No purge may start until it is republished,
+        // because the remaining 1-day policy would delete records too early.
         #expect(try ScopePurge(orders, in: centre.writer) {} == nil)
         republish(Republisher(writer: centre.writer), centre)
         #expect(try ScopePurge(orders, in: centre.writer) {} != nil)
@@ -156,6 +159,7 @@ import Testing
         _ = try await centre.reconcile(with: thief)
 
         #expect(centre.reader.permanentSet.withLock { $0.scopes.isEmpty })
+        // Both forged copies are refused, and so is the copy written under the centre's ID.
         #expect(refusals.withLock { $0 } == 3)
     }
 
@@ -231,7 +235,7 @@ import Testing
         let centre = try await mesh.centre([:])
         defer { centre.close() }
         try centre.reader.certificates.add(mesh.identity("a", site: "a").certificate)
-        // A pass takes 64 scopes.
+        // Write one erasure in each of 130 scopes. Each pass of the republisher handles 64 scopes.
         for site in 0..<130 {
             let scope = Scope(namespace: "orders", audience: .site("s\(site)"))
             let record = try erasure(of: scope, by: mesh.enrol)
@@ -245,14 +249,15 @@ import Testing
             return try ["a", "b", "c"].map { try copies(at: centre, site: $0) }
         }
         #expect(try copiesAfterPass() == [64, 0, 0])
-        // Only a new read of the table would find this certificate.
+        // Save the certificate of `b` directly, so that only rereading the table would find it.
         try centre.reader.records.save(mesh.identity("b", site: "b").certificate)
         #expect(try copiesAfterPass() == [128, 0, 0])
+        // Adding `c` normally causes that reread, so the last 2 erasures go to all three sites.
         try centre.reader.certificates.add(mesh.identity("c", site: "c").certificate)
         #expect(try copiesAfterPass() == [130, 2, 2])
     }
 
-    @Test func `are copied to three other open sites`() async throws {
+    @Test func `are copied to three other sites that still have a server`() async throws {
         let centre = try await mesh.centre([:])
         defer { centre.close() }
         let sites = ["e", "d", "c", "b", "a"]

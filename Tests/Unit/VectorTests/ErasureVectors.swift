@@ -9,7 +9,7 @@ import Testing
 
 /// Generates valid and invalid test vectors for erasures and their receipts. An erasure is an
 /// operator's signed order to remove all versions of some keys; a receipt reports a server's
-/// result.
+/// result. In the files' descriptions, a "place" is a cutoff: a sequence number in one log.
 enum ErasureVectors {
     static func write(_ mesh: TestMesh, _ author: Author) throws {
         let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)

@@ -50,6 +50,7 @@ extension BridgeSettings {
         return status.bridge == name && definitions[status.connector] == nil && hasEnded
     }
 
+    /// The sources whose writes a sink skips, because they read from the sink's own broker.
     fileprivate func skippedSources(by connector: String) -> Set<String> {
         Set(sinks.filter { $0.name == connector }.flatMap(sourcesEchoed))
     }

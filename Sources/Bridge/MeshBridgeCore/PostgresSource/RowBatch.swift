@@ -56,6 +56,7 @@ extension Mapping {
                 MappedWrite(namespace: $0.namespace, site: $0.site, key: $0.key, effect: .delete)
             }
         }
+        // `Message` truncates an oversized body, while `byteCount` keeps the original length.
         guard row.count == message.byteCount else {
             throw BridgeError("the row has \(message.byteCount) bytes; select fewer columns")
         }

@@ -107,7 +107,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         }
     }
 
-    /// Marks the letters of records that have been written since.
+    /// Marks dead letters as superseded, because their records have since received newer writes.
     ///
     /// Timestamps alone would miss a write that stores nothing, such as deleting a missing key.
     func supersede(_ records: [RecordAddress], before: DeadLetter? = nil)
@@ -165,7 +165,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
                 reason = refusal
             }
             entry.letter.reason = Self.truncate(reason)
-            // A letter without a sequence is ordered by this time.
+            // A letter without a sequence number is ordered by `failedMs`, which must not change.
             if entry.letter.sequence != nil { entry.letter.failedMs = WallClock.milliseconds }
             try await store.update([entry.letter])
             index.insert(entry)

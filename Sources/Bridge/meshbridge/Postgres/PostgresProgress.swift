@@ -13,6 +13,7 @@ struct PostgresProgress {
 
     private let schema: PostgresSchema
     private let owner: String
+    /// A query whose result changes when a table, a column or the session is replaced.
     private let identity: PostgresStatement
     private let expectedIdentity: String
     private var epoch = ""
@@ -46,7 +47,7 @@ struct PostgresProgress {
             if createdTables.contains(table) { try setMetadata(creation, to: current) }
             let known = try metadata(own)
             if known == current { continue }
-            // If the table is new, blank the stored hashes of the settings, which causes a resend.
+            // A sink resends everything when its settings' stored hashes differ, so blank them.
             if try known?.hasPrefix(database) == true || metadata(creation) == current {
                 try connection.query(
                     """

@@ -4,7 +4,8 @@ import MeshBridgeCore
 import MeshClient
 import MeshPQ
 
-/// Applies change feed events to a table, which has one row per key, or per entry for a log.
+/// Applies change feed events to a table, which has one row per key, or per entry for a log. The
+/// column `life` holds the author's writer generation, which changes with each reboot.
 final class PostgresTable {
     private typealias Refusal = PQError
 
@@ -83,8 +84,9 @@ final class PostgresTable {
             expectsNewEntries = false
             return try store(rows)
         }
-        // jsonb cannot hold all JSON, such as \u0000. Only such a value is stored as bytes: a cast
-        // in a constraint fails with the same class of error, and must not be bypassed.
+        // jsonb cannot hold all JSON, such as \u0000, so such a value is stored as bytes instead.
+        // The SELECT confirms that jsonb is the cause: a cast in one of the table's constraints
+        // fails with the same class of error, and that constraint must not be bypassed.
         guard refusal.isDataException, rows.count == 1, let row = rows.first, let json = row.json,
             try attempt("SELECT $1::text::jsonb IS NULL", text: json) != nil
         else { return refusal }

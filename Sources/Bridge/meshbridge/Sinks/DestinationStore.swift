@@ -6,9 +6,10 @@ import MeshClient
 
 /// Stores a sink's destination in the mesh, to detect that the sink was pointed elsewhere.
 ///
-/// The old destination still holds data, so it is listed as a stopped connector, and takes over the
-/// receipts that say which erasures (permanent removals) it has applied. Later erasures stay
-/// pending until the sink returns to it or an operator deletes its status.
+/// The old destination still holds data, so it is listed as a stopped connector. The sink's
+/// receipts, which record the erasures (permanent removals) applied so far, move to that connector.
+/// Later erasures stay pending for it until the sink is pointed back at the old destination, or an
+/// operator deletes the stopped connector's status.
 struct DestinationStore: Sendable {
     let destination: SinkDestination
     let mesh: MeshSession

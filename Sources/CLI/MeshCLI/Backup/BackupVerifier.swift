@@ -23,7 +23,7 @@ struct BackupVerifier {
     private var entryCount = 0
     private var byteCount = 0
     private var manifest: [UInt8] = []
-    /// The files not seen yet, of those that an SQLite or a PostgreSQL (`hasTables`) backup needs.
+    /// The required files not seen yet, for both SQLite and PostgreSQL (`hasTables`) backups.
     private var unseen: Set<String> = requiredFiles(hasTables: true).union(
         requiredFiles(hasTables: false))
 

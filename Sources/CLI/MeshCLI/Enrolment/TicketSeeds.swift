@@ -19,8 +19,8 @@ struct TicketSeeds {
         try folder.write(try contents() + added.joined().utf8, Self.file)
     }
 
-    /// The seeds for a server's replacement: the fleet's, then those of its own ticket in case
-    /// the fleet's do not work yet.
+    /// The seed addresses for a server's replacement. The fleet-wide seeds come first. The seeds of
+    /// the replaced server's ticket follow, in case the fleet-wide ones are not reachable yet.
     func inherited(from ticket: Ticket, fleet: FleetState) throws -> [String] {
         let serial = Hex.encode(ticket.serial)
         let line = String(decoding: try contents(), as: UTF8.self).split(separator: "\n")

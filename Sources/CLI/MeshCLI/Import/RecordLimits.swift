@@ -26,7 +26,7 @@ struct RecordLimits {
         let (countMax, nameMax): (Int, Int) = (
             FieldSpecification.fieldsMax, FieldSpecification.nameBytesMax
         )
-        // The server reports a value that is not an object.
+        // A short body cannot exceed the field limits. A non-object is left to the server.
         guard hasFields, body.count > nameMax, let fields = try? FieldObject.members(of: body)
         else { return nil }
         guard fields.count <= countMax else {
@@ -47,7 +47,7 @@ struct RecordLimits {
 }
 
 extension ImportRecord.Value {
-    /// The bytes that a server would store. Nil for a counter, or an export without them.
+    /// The bytes that a server would store; nil for a counter or an exported row without a value.
     var body: [UInt8]? {
         switch self {
         case .count: return nil

@@ -36,6 +36,7 @@ struct Conflicts: AsyncParsableCommand {
                 (after, missing) = (page.next, page.missing)
             } while after != nil
             try await show(all, missing: missing, client)
+            // `twin` marks a log entry that shares its key with other entries.
             let logKeys = all.count { $0.versions.first?.twin == true }
             if logKeys > 0 {
                 Console.report("log keys with several entries, which all stay valid: \(logKeys)")

@@ -42,7 +42,7 @@ struct Erasures: AsyncParsableCommand {
             }
             return view.isComplete ? .success : ExitCode(2)
         }
-        // Scripts from before --keys run without a key directory, and rely on their exit code.
+        // Unchecked tickets fail the command only with --keys, as older scripts do not pass it.
         if keys.keys != nil, !waiting.knownOnly, !reports.areTicketsChecked { throw ExitCode(2) }
     }
 

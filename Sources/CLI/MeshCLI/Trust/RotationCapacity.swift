@@ -9,7 +9,7 @@ import MeshTrust
 struct RotationCapacity {
     private static let legacyVersions: Set<String> = ["0.1.0", "0.2.0"]
 
-    /// How many documents the rotation keeps.
+    /// The number of documents on the new allowlist.
     let count: Int
     let root: RootDocument
 
@@ -20,7 +20,7 @@ struct RotationCapacity {
                 "\(count) documents would remain valid, but the limit is \(Allowlist.countMax); leave some out with --exclude"
             )
         }
-        // After one large rotation, the next cuts off no further server.
+        // If the current allowlist is already too long for old servers, they are cut off anyway.
         guard count > Allowlist.legacyCountMax, root.allowlist.count <= Allowlist.legacyCountMax
         else {
             return

@@ -28,8 +28,9 @@ struct ServingState: Sendable {
         manifest = stored.activeManifest
         refused = stored.markers[.refused]
         guard let active, let unproven = stored.markers[.unproven] else { return }
-        // The marker is ahead of the active release after a crash during an activation. The
-        // fallback then tells whether the active release had passed.
+        // `unproven` names the release that awaits its probe. After a crash during an activation it
+        // is newer than the active release. If the active release had passed its own probe, that
+        // activation made it the fallback, so any other fallback means that it must be probed.
         let marked = stored.markers[.fallback]
         guard unproven == active || (unproven > active && marked != nil && marked != active) else {
             return
@@ -44,7 +45,7 @@ struct ServingState: Sendable {
     /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
-    /// Supplies the fallback that such a version would have chosen.
+    /// Sets the fallback when `lacksFallbackMarker` is true, to the older version's choice.
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
     /// Starts serving a newer release.

@@ -37,7 +37,8 @@ struct DeliveryPolling {
         return Array(logs.dropFirst(polls % pages * limit).prefix(limit))
     }
 
-    /// True once for each oldest record, so a centre that refuses records is not asked in a loop.
+    /// Whether the oldest unconfirmed record is overdue. This is true only once per record, so that
+    /// a centre that refuses the record is not asked to sync in a loop.
     mutating func needsSync(oldest: Instant, now: Instant) -> Bool {
         guard now.since(oldest) >= Self.syncDelay, syncedFor != oldest else { return false }
         syncedFor = oldest
@@ -46,6 +47,9 @@ struct DeliveryPolling {
 }
 
 /// Learns how much of this site's logs the centre holds. The protocol is in `ServerReports`.
+///
+/// A *confirmation* gives the sequence number (*position*) up to which the centre has a log. The
+/// *gateway*, the server that links this site to the centre, relays it to its neighbours.
 struct DeliveryTracker {
     /// Keeps a poll across a WAN link to about a kilobyte.
     private static let logsPerWANPoll: Int = 16
@@ -64,7 +68,7 @@ struct DeliveryTracker {
     /// The ends of the unconfirmed logs when the current rounds with a central server began.
     private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
 
-    /// Whether the centre's confirmations reach this server. A version 1 gateway relays none.
+    /// Whether confirmations reach this server. A gateway with wire version 1 relays none.
     static func receivesConfirmations(
         links: LinkTable, gateway: NodeID, reports: ReportTable
     ) -> Bool {
@@ -120,7 +124,7 @@ struct DeliveryTracker {
     // MARK: Polling
 
     /// Asks the neighbours and the centre about the unconfirmed logs, and requests an anti-entropy
-    /// round with the centre if a confirmation is overdue. Revoked authors' logs are given up.
+    /// round with the centre if a confirmation is overdue. Revoked authors' logs are ignored.
     mutating func poll(
         links: LinkTable, gateway: NodeID, isRevoked: (NodeID) -> Bool,
         replicator: inout Replicator, keepAlive: inout KeepAlive, now: Instant, _ out: inout Output
@@ -161,10 +165,10 @@ struct DeliveryTracker {
 
     // MARK: Confirmations
 
-    /// Adopts the positions that are ahead of ours, and answers those that are behind.
+    /// Adopts the peer's positions where they are ahead, and replies where they are behind.
     ///
     /// - Parameter seen: how far this server has each log, from which a central server answers.
-    /// - Returns: the logs of which more is confirmed.
+    /// - Returns: the logs whose confirmed position has advanced.
     mutating func receive(
         _ positions: [LogName: UInt64], on link: Link, seen: SeenLogs, links: LinkTable,
         isLargeSite: Bool, _ out: inout Output
@@ -198,7 +202,7 @@ struct DeliveryTracker {
         frontiersAtRound[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
     }
 
-    /// - Returns: the logs of which more is confirmed.
+    /// - Returns: the logs whose confirmed position has advanced.
     mutating func provenInSync(_ id: LinkID, links: LinkTable, _ out: inout Output) -> [LogName] {
         guard let frontiers = frontiersAtRound.removeValue(forKey: id) else { return [] }
         // A round does not cover a group that this site has left.

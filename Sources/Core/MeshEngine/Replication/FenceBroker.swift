@@ -37,7 +37,7 @@ struct FenceBroker {
         }.map(\.node)
     }
 
-    /// Sends the fence only if all neighbours are linked. Otherwise the request stays applicable.
+    /// Sends the fence if all neighbours are linked. If not, the request can still be applied.
     mutating func begin(
         _ round: FenceRound, among neighbours: [NodeID], links: LinkTable, _ out: inout Output
     ) {

@@ -5,7 +5,7 @@ internal import MeshLink
 internal import MeshReplication
 internal import MeshTrust
 
-/// Tracks how far behind each peer is that was ever linked, and when it was last proven in sync.
+/// Tracks how many records each current or former peer lacks, and when it was last proven in sync.
 struct PeerProgress {
     private var states: [NodeID: PeerSyncState] = [:]
     private var totals: ScopeTotals = ScopeTotals()

@@ -8,8 +8,8 @@ internal import MeshTrust
 /// Keeps the `RightsDirectory`, which lists the servers that can hold rights to decrement bounded
 /// counters, up to date with the membership. Each change is also emitted for the store.
 ///
-/// An operator can *release* the rights of a server that is switched off. A successor in its site
-/// then *claims* them by writing records. A *sale* is a decrement that spends rights.
+/// An operator can *release* the rights of a server that is switched off. The site's earliest
+/// enrolled server, the *heir*, then takes them over by writing records called *claims*.
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
@@ -82,7 +82,7 @@ struct RightsHolders {
     mutating func apply(_ update: RightsDirectory.Update) { directory.apply(update) }
 
     /// Lets a server that has started or returned use its rights, once it has its neighbours'
-    /// records and thus their claims.
+    /// records and so knows which of its rights the heir has claimed.
     mutating func tick(
         links: LinkTable, replicator: inout Replicator, now: Instant, _ out: inout Output
     ) {
@@ -90,8 +90,8 @@ struct RightsHolders {
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
-        // A returned server's release ends once it is in sync with this one, and this one with the
-        // successor, which has all claims. The successor may run too old a version to end it.
+        // End a release once the returned server has all claims: it is in sync with this server,
+        // which is in sync with the heir. The heir may run too old a version to end it itself.
         func hasSuccessorsClaims() -> Bool {
             guard let successor = directory.heir, successor.node != own.node else { return true }
             return successor.state == .alive && links.link(to: successor.node).map(isInSync) == true
@@ -118,8 +118,8 @@ struct RightsHolders {
         return now.since(link.since) >= settlingTime && replicator.isSettled(link.id)
     }
 
-    /// A server that dies may have sent its last sales to only one neighbour. Its likely successor
-    /// fetches them at once, because the next regular round could come after a release.
+    /// A server that dies may have sent its last decrements (*sales*) to only one neighbour. Its
+    /// likely heir fetches them at once, as the next regular sync could come after a release.
     private mutating func collectLastSales(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)
             .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)

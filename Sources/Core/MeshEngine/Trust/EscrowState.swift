@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// A server that cannot decrypt its records until an operator releases its key from escrow here.
+/// A peer that cannot decrypt its records until an operator lets this server return its key.
 package struct LockedServer: Sendable {
     package let certificate: Certificate
     /// The host from which it connected. A thief with a copy of its disk would use another one.
@@ -13,8 +13,8 @@ package struct LockedServer: Sendable {
     package let lastHeard: Instant
 }
 
-/// Tracks which peers hold this server's storage key in escrow, and which requests for the keys
-/// held here an operator has yet to allow. See the article `SealedRecords`.
+/// Tracks which peers keep a copy of this server's storage key (in *escrow*), and which peers wait
+/// for an operator's permission to get their own key back. See the article `SealedRecords`.
 package struct EscrowState {
     /// How long an operator's permission is valid, and how long a server is listed as locked.
     package static let timeout = Duration.seconds(900)

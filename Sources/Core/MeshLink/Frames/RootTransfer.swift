@@ -5,8 +5,8 @@ internal import MeshTrust
 
 /// Sends the root document, the mesh's trust anchor, to a peer that has an older one.
 ///
-/// The document's allowlist of signatures by retired keys can be large. Frames are therefore built
-/// on demand, so that all connections share one copy of it.
+/// The document has an *allowlist* of signatures that stay valid although their keys are retired.
+/// It can be large, so frames are built on demand and all connections share one copy of it.
 struct RootSender {
     static let frameByteCount: Int = 16 << 10
 

@@ -4,14 +4,18 @@ package import MeshCore
 
 /// Decides which shares this server gives away, accepts or returns now.
 ///
-/// A share is a server's rights to decrement all bounded counters. A server that stops lends it to
-/// another of its site, so that the stock can still be sold. See the article `CounterFormat`.
+/// A *share* is a server's rights to decrement all bounded counters, and a *sale* is a decrement. A
+/// server that stops lends its share to a neighbour, so that the site can still use those rights.
+/// Each transfer is a `ShareCustody` record with a higher serial number, in which the *giver*
+/// offers the *owner's* share to a new *holder*. A holder is *lost* if it is no longer a member, or
+/// is unreachable and an operator has released its rights. The site's earliest enrolled server, the
+/// *heir*, then takes over the shares that it had borrowed. See the article `CounterFormat`.
 package struct RightsHandover: Sendable {
     /// A linked server of this site, or a central one.
     package struct Peer: Sendable {
         package var isNeighbour: Bool = true
         package var isStopping: Bool = false
-        /// Whether it would accept a share; nil until it responds, which 0.3.0 never does.
+        /// Whether it would accept a share; nil until it responds. Version 0.3.0 never responds.
         package var isWilling: Bool?
         /// Whether the link is idle after an anti-entropy round.
         package var isCaughtUp: Bool = false
@@ -23,7 +27,7 @@ package struct RightsHandover: Sendable {
 
     /// A server stops after this time, whatever has become of its shares.
     package static let timeout: Duration = .seconds(5)
-    /// Servers that are told to stop within this period keep their own shares.
+    /// The delay before lending, so that servers that are stopped together keep their own shares.
     private static let grace: Duration = .seconds(1)
     private static let responseTimeout: Duration = .seconds(2)
     /// What an heir adds to the serial, to exceed any that the lost holder wrote but never sent.
@@ -62,7 +66,8 @@ package struct RightsHandover: Sendable {
     package var isFinished: Bool {
         guard let stoppingFor else { return false }
         if stoppingFor >= Self.timeout { return true }
-        // A server that has just become the gateway needs a moment to reach the centre.
+        // Keep waiting while this server holds a borrowed share. If it has just taken over the
+        // site's link to the centre, it needs a moment to connect before it can return the share.
         if directory.shares.contains(where: { $0.holder == own && $0.owner != own }) {
             return false
         }
@@ -83,7 +88,7 @@ package struct RightsHandover: Sendable {
         peers.values.allSatisfy { !$0.isNeighbour || $0.isStopping || $0.isWilling != nil }
     }
 
-    /// The neighbour to lend to. The oldest is preferred, as it also succeeds a replaced owner.
+    /// The neighbour to lend to: preferably the oldest, which inherits if this server is replaced.
     private var volunteer: NodeID? {
         guard haveAllResponded else { return nil }
         return directory.members.map(\.node).first { node in
@@ -98,7 +103,8 @@ package struct RightsHandover: Sendable {
         }
         guard let stoppingFor else { return nil }
         if let volunteer { return stoppingFor >= Self.grace ? volunteer : nil }
-        // The owner may be the first to start again, and can then fetch its share from a peer.
+        // With no volunteer, return a borrowed share to its stopped owner. The owner may be the
+        // first to start again, and can then fetch the custody record from a peer.
         let isDecided: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
         return share.owner != own && isDecided && !peers.isEmpty ? share.owner : nil
     }

@@ -4,7 +4,8 @@ package import MeshCore
 package import MeshReplication
 
 /// All purge lists of one scope. A purge list is a replicated record in which the centre names the
-/// sequence numbers that every server should remove.
+/// sequence numbers that every server should remove. Each list covers `PurgeList.span` sequence
+/// numbers of one node, and stores `knownCount`: how many records of the scope its writer knew.
 package struct ScopeLists: Sendable {
     /// A list would not fit in a record.
     package struct Overflow: Error {}
@@ -12,7 +13,8 @@ package struct ScopeLists: Sendable {
     private let scope: Scope
     private var lists: [RecordKey: PurgeList] = [:]
     package let listed: DotSet
-    /// The last expired entries whose timestamps were in the future.
+    /// Each log's last expired entry that was dated in the future. Erasures must name these entries
+    /// explicitly, because an erasure's time limit does not cover them.
     package let misdated: DotSet
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
@@ -92,7 +94,7 @@ package struct ScopeLists: Sendable {
         return batches.map { WriteRequest(scope: PurgeList.scope(for: scope), writes: $0.writes) }
     }
 
-    /// Splits a set at the borders of lists.
+    /// Splits a set at multiples of `PurgeList.span`, and keys each part by the list that holds it.
     private func split(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
         var parts: [RecordKey: SequenceSet] = [:]
         for range in set.prefix(through: RuleLimits.purgedSequenceMax).ranges {

@@ -6,8 +6,10 @@ internal import MeshReplication
 /// Detects retried requests that two servers have applied, by comparing a neighbour's commit with
 /// this node's idempotency entries before it is merged.
 ///
+/// A client that fails over may send one request to two servers. Each application is an *attempt*.
 /// Ordinary records carry their request's idempotency key. A counter record is a *cell*, which
-/// holds one node's total and lists its most recent increments.
+/// holds one node's total and lists its most recent increments. A *claim* is the evidence from such
+/// a list that a node has counted an increment. `RetryRepair` collects the findings.
 struct RetryDetection {
     /// For each key, the cells of one node that the next cell is compared with.
     typealias LastCells = [RecordKey: [HeldVersion]]
@@ -29,7 +31,8 @@ struct RetryDetection {
             let first =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
-            // An attempt need not write every field, so a later write may not name its records.
+            // A write whose causal context includes an anchor is later than the request. An attempt
+            // may skip fields, whose later versions then lack `first`, so `next` is an anchor too.
             let anchors =
                 switch admitted.merge {
                 case .register: [first]
@@ -42,7 +45,7 @@ struct RetryDetection {
         return traces
     }
 
-    /// Adds the requests that another author has applied too.
+    /// Adds to `repair` the commit's requests that another author has applied too.
     ///
     /// - Returns: How many requests are too old to check.
     func findAttempts(_ traces: [[UInt8]: RequestTrace], for repair: inout RetryRepair) -> Int {
@@ -72,8 +75,8 @@ struct RetryDetection {
         return unverified
     }
 
-    /// Adds the increments that the commit's cells list for the first time, and those that they
-    /// stop listing while this node still does.
+    /// Adds claims to `repair` for the increments that the commit's cells list for the first time,
+    /// and for those that the cells no longer list but this node's own cell does.
     ///
     /// - Parameter previous: Cells that were examined but are not stored. Others are looked up.
     /// - Returns: The new increments with their cells' dots, and how many are too old to check.
@@ -108,7 +111,7 @@ struct RetryDetection {
                 }
             }
             repair.claims[name, default: []] += claims + dropped
-            // A rebuild may have lost the entries of increments that this node still lists.
+            // Check this node's cells too, as a database rebuild can lose idempotency entries.
             let isShared = claims.contains { claim in
                 own.contains { $0.cell?.lists(claim.increment) ?? false }
             }
@@ -122,9 +125,10 @@ struct RetryDetection {
         return (new, unverified)
     }
 
-    /// The increments that this node may have cancelled in cells that a peer now returns to it.
+    /// The duplicate increments that this node may have cancelled before its database was restored,
+    /// according to its own newer cells, which a peer is now sending back.
     ///
-    /// A restored database has outdated entries for them, which would cancel them a second time.
+    /// Their restored idempotency entries are outdated, and would cause a second cancellation.
     var settledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
         let node = next.author.node
         guard header.author.node == node else { return [] }
@@ -143,7 +147,7 @@ struct RetryDetection {
         return settled
     }
 
-    /// Whether this node has dropped entries of its own requests from after a timestamp.
+    /// Whether a peer's request is too old to check, as this node has evicted entries of that age.
     private func isForgotten(_ stamp: HybridTime) -> Bool {
         header.author.node != next.author.node
             && work.entriesEvictedBefore.map { stamp < $0 } ?? false

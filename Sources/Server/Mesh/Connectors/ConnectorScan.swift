@@ -86,7 +86,7 @@ struct ConnectorScan: Sendable {
     private static func attempt<Value>(in store: StoreReader, _ read: () throws -> Value) -> Value?
     {
         do { return try read() } catch StoreError.repairing {
-            // The scope keeps its last facts, and the repair has its own issue.
+            // Keep the last results. The running repair is reported as a separate health issue.
         } catch {
             store.report(operation: "read the status of the connectors", error: error)
         }

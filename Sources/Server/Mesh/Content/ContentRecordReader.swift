@@ -8,7 +8,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Follows the change feed and decodes the records that affect content.
+/// Follows the change feed and decodes the records about content (releases of published files).
 struct ContentRecordReader {
     private static let pageSize = 500
     /// Only the namespaces that `decode` needs are read, because the others grow with the fleet.
@@ -36,7 +36,7 @@ struct ContentRecordReader {
         self.isClosed = isClosed
     }
 
-    /// When a release was published. A rollback may have been signed long before that.
+    /// When a release was published. A rollback can be signed in advance, so its write time counts.
     func publicationTime(of release: Release) -> UInt64 {
         rollbackTimes[release] ?? release.created
     }
@@ -122,7 +122,7 @@ struct ContentRecordReader {
             statusTimes[node] = record.stamp.milliseconds
             return .status(node, statuses)
         case ContentSpecification.heartbeatNamespace:
-            // Full hybrid timestamps are compared: after a clock ran ahead, milliseconds repeat.
+            // Compare whole hybrid timestamps: their milliseconds stall after a clock ran ahead.
             if let heartbeat, heartbeat.stamp >= record.stamp { return nil }
             heartbeat = (record.stamp, now)
             return nil

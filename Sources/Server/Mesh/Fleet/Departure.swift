@@ -20,7 +20,7 @@ struct Departure: Sendable {
     let state: DepartureState
     let lifecycle: Lifecycle
 
-    /// Hands over and leaves. Writes are refused meanwhile, because no peer might receive them.
+    /// Hands over and leaves. Writes are refused meanwhile, because they might never reach a peer.
     ///
     /// - Parameter isForced: whether to leave even if no peer holds everything.
     /// - Returns: the peer that holds everything, or the shards of the centre that together do. It
@@ -77,7 +77,7 @@ struct Departure: Sendable {
         }
     }
 
-    /// Refuses while an owner of an escrowed storage key is not linked: this may be the only copy.
+    /// Throws if this server keeps the storage key of an unlinked peer, as it may be the only copy.
     private func requireEscrowOwnersLinked() async throws {
         let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
         let own: NodeID = store.identity.certificate.node

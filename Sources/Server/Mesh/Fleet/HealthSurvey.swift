@@ -16,7 +16,7 @@ struct HealthSurvey: Sendable {
 
     let fleet: FleetSurvey
     let stored: StoredFacts
-    /// Nil if the disk has been stalled since the start.
+    /// The state of the content (published files); nil if the disk has stalled since the start.
     let content: ContentOverview?
     let assessment: Assessment
 
@@ -49,7 +49,7 @@ struct HealthSurvey: Sendable {
         assessment = Assessment(facts)
     }
 
-    /// Whether this server assesses the other's content. Each central shard assesses its own.
+    /// Whether `own` checks the content status of `other`. No central shard checks another shard.
     private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
         let site = other.ticket.site
         if site == own.ticket.site { return true }
@@ -108,7 +108,7 @@ struct HealthSurvey: Sendable {
         return facts
     }
 
-    /// If every linked peer has synced since the corruption, none of them has the lost records.
+    /// Whether every linked peer has synced since the corruption, so that none can repair any more.
     private static func isRepairOver(_ surveyor: HealthSurveyor, _ snapshot: NodeSnapshot) -> Bool {
         let sinceDamage =
             surveyor.fleet.store.statistics.timeSinceCorruption ?? surveyor.clock.uptime

@@ -92,7 +92,7 @@ struct NodeRunner: Sendable {
         timer.cancel()
     }
 
-    /// Requests a restart if that can help: to rebuild a corrupt database, or await a remote one.
+    /// Requests a restart if the local database needs a rebuild, or the remote database has failed.
     private func restarts(after error: StartupError) -> Bool {
         guard store.reader.leased != nil else { return storageMonitor.restartIfCorrupt() }
         logger.log(.leaseLost, "Restarting because the database failed during the start")

@@ -43,8 +43,8 @@ package struct Schemas: Sendable {
         try await definitions.remove(namespace)
     }
 
-    /// Validates whole values now. What a patch leaves depends on the stored record, so the store
-    /// validates that within its transaction.
+    /// Validates the values of puts at once. The result of a patch depends on the stored record, so
+    /// this installs a validator that the store runs within its transaction.
     func validate(_ part: inout WriteRequest.Part) throws {
         let namespace = part.scope.namespace
         // Deletions and increments need no schema, which saves the lookup.

@@ -15,7 +15,7 @@ internal import Synchronization
 final class DiskMonitor: Sendable {
     private struct State {
         var watch = DiskWatch()
-        /// The error for writes since the disk first refused one.
+        /// The error that all writes return once the disk has refused a write.
         var refusal: StoreError?
         var space: ServerReport.Disk?
         var announced = Verdict()
@@ -97,7 +97,7 @@ final class DiskMonitor: Sendable {
             checkDescriptors()
         }
         let isStalled: Bool = new.condition == .stalled
-        // The log names a stall before its consequences, and a recovery once writes work again.
+        // Log a stall before the failures that it causes, and a recovery after writes have resumed.
         if isStalled { log(new, after: old) }
         // Requests are cancelled first, so that none of them blocks a spare thread.
         waiters.update(stall: isStalled ? MeshError(StoreError.diskStalled) : nil)

@@ -28,7 +28,7 @@ final class WriteResource: Sendable {
         let type = call.request.headers[.contentType] ?? "application/octet-stream"
         let put: MeshWrite.Operation = .put(call.request.body, contentType: type)
         guard type == FileHead.contentType else { return try write(put, call) }
-        // The value is a file's head, as when a conflict is resolved. Its chunks get copied.
+        // The value describes a chunked file, as when a conflict is resolved, so copy its chunks.
         return .later { [self] in
             let respond = try responder(to: call)
             return respond(
@@ -71,7 +71,7 @@ final class WriteResource: Sendable {
 
     func batch(_ call: Call) throws -> HandlerResult {
         let (prepared, isNumbered, warning) = try prepareBatch(call)
-        // A bulk loader does not want a result for each write.
+        // A bulk loader wants no result for each write, unless it has asked for receipt numbers.
         let isMinimal = call.prefersMinimal && !isNumbered
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
@@ -265,7 +265,7 @@ extension WriteResource {
                 .status(204, "The same, for `Prefer: return=minimal`."), pending,
             ],
             handler: .inline { try $0.writes.batch($1) }),
-        // This needs its own route: the oldest servers would ignore a parameter, and write.
+        // A dry run has its own route, as old servers would ignore a parameter and apply the batch.
         Route(
             .POST, "/v1/batch/dry-run",
             summary: "Check a batch without writing it. It fails as the batch would now.",

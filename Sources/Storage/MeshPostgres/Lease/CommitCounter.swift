@@ -8,6 +8,7 @@
 /// open, and a lookup of a fixed name would have to read them all.
 struct CommitCounter: Sendable {
     private static let prefix: SQL = "'commits/'::bytea"
+    /// Matches the prefix as a range: `0` is the character after `/`.
     private static let isCounterRow: SQL = "name > \(prefix) AND name < 'commits0'::bytea"
 
     var commits: Int = 0
@@ -21,7 +22,7 @@ struct CommitCounter: Sendable {
         """
     }
 
-    /// The end of the feed, given the result of `query` and two columns of the lease row.
+    /// The feed's end, from the result of `query` and the lease row's term and end (`arrival`).
     static func feedEnd(_ rows: [Row], term: Int, arrival: UInt64) -> UInt64 {
         // If the terms differ, version 0.2.0 wrote last. It keeps the feed's end in the lease row.
         rows.first?.int(2) == term ? CommitCounter(rows).feedEnd : arrival

@@ -5,6 +5,9 @@ internal import MeshReplication
 internal import MeshRules
 
 /// The logs' Merkle trees. A write only marks its leaf dirty; `refresh` computes the hashes.
+///
+/// In SQL, `place` is a node's index within its level, `frontier` is a log's last sequence number,
+/// and `share IS NULL` selects the live records, which no other record has superseded.
 struct DigestTables {
     struct Node: Hashable {
         let log: LogName

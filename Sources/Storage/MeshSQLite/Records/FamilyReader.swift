@@ -7,6 +7,9 @@ internal import MeshSQL
 
 /// Reads and caches the heads of a log family: the logs of one node in one scope, one for each
 /// writer generation (`life` in SQL). One query reads the intact logs; the rest are read singly.
+///
+/// A *head* describes where a log ends. The table `batch` holds commits, `damage` marks lost
+/// records (*holes*), and `evidence` holds signed headers that prove a fork or a log's length.
 struct FamilyReader {
     let snapshot: SQLiteSnapshot
     let name: LogFamilyID
@@ -75,6 +78,7 @@ struct FamilyReader {
     private func regularHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
         -> LogHead?
     {
+        // Columns 2 to 6 are the head, 7 to 12 the first commit, and 13 is whether there is a hole.
         guard row.int(13) == 0, !row.isNull(7), Checksums.isIntactHead(key, row, from: 2) else {
             return nil
         }

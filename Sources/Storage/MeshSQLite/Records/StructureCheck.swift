@@ -19,6 +19,7 @@ enum StructureCheck {
         for table in smallTables { try check(table: table, db) }
         // Earlier releases leave this flag where SQLite has reported corruption.
         try require(Meta.get(db, "suspect") == nil, "the previous process found corruption")
+        // `life` is the author's writer generation, and `sum` is the row's checksum.
         try db.each("SELECT id, node, life, sum FROM author") { row in
             let author = row.fixed(1).map {
                 Author(node: $0, generation: WriterGeneration(row.bits(2)))
@@ -40,8 +41,8 @@ enum StructureCheck {
         try require(result == "ok", "the table '\(table)' fails its integrity check")
     }
 
-    /// Checks that a record which its index does not list is absent from the table too. Treating
-    /// it as lost would drop its commit or store it twice.
+    /// Scans the table to confirm that a record is absent after an index lookup has missed it. If
+    /// only the index were wrong, the caller would drop the record's commit or store it twice.
     static func checkAbsent(_ record: (log: LogKey, sequence: UInt64), _ db: Database) throws {
         let row = try db.first(
             "SELECT 1 FROM record NOT INDEXED WHERE scope = ? AND author = ? AND sequence = ?",

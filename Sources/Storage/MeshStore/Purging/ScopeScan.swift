@@ -22,9 +22,9 @@ struct ScopeScan {
 
     private let store: StoreReader
     private let pause: () throws -> Void
-    /// The logs that have a head here, in order.
+    /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// Where the logs of nodes' earlier writer generations end, according to summary commits.
+    /// The ends of nodes' earlier logs, from *summaries*: empty commits that list those ends.
     let summarised: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 

@@ -44,7 +44,7 @@ package struct Revocations: Sendable {
         let names = Set(revocation.cutoffs.flatMap(\.lists))
         let inventories = writer.revocationPlans.lists.withLock { planned in
             let all = planned[revocation.node] ?? [:]
-            // Another revocation may name the others.
+            // Keep the other planned inventories, which another revocation of the node may need.
             let remaining = all.filter { !names.contains($0.key) }
             planned[revocation.node] = remaining.isEmpty ? nil : remaining
             return all.filter { names.contains($0.key) }
@@ -84,9 +84,10 @@ package struct Revocations: Sendable {
     /// Revalidates the records against the root document, which may have changed since the last
     /// start.
     ///
-    /// It removes the records of nodes whose enrolment keys are retired, republishes those that
-    /// carry their own signatures, and applies the valid revocations. This node's records stay: if
-    /// it is retired itself it accepts no writes, and an operator may still allowlist it.
+    /// It removes the records of nodes whose enrolment keys are retired, and applies the valid
+    /// revocations. Removed content releases and inventories are written again, because they can be
+    /// verified without their author. This node's own records stay even if its key is retired: it
+    /// then accepts no writes, and an operator may still allowlist it.
     package func applyRootDocument() throws {
         guard store.identity.root.version > 1, store.identity.root.hasAllowlist else { return }
         let nodes = try store.read { try $0.retiredNodes() }
@@ -134,7 +135,7 @@ package struct Revocations: Sendable {
         try store.list(scope, prefix: [], after: nil, limit: .max).flatMap(\.versions)
     }
 
-    /// Where a revocation would cut off each log of a node, with the log's frontier.
+    /// Plans a cutoff for each log of a node. `frontier` is the log's last known sequence number.
     package func planCutoffs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cutoff: Revocation.Cutoff, frontier: UInt64)] {

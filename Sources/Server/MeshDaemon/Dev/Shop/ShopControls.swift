@@ -37,7 +37,7 @@ final class ShopControls: RequestHandler {
         (self.network, self.office) = (network, office)
     }
 
-    /// Lets the kiosk of a shop use the switches.
+    /// Authorises a shop's kiosk page to call this API with `token`.
     func accept(_ token: String, of shop: String) { tokens.withLock { $0[shop] = token } }
 
     /// The link that opens and enrols a shop's kiosk; nil while none of its servers is running.
