@@ -73,9 +73,9 @@ public struct ServerContentView: Codable, Sendable {
     public var toldSeconds: Double?
     /// The server's stage in the rollout of its target, from 1; nil if that is not staged.
     public var stage: Int?
-    /// How this compares with `intended`; nil from a server that predates the field.
+    /// The server's progress relative to `intended`; nil if its software predates this field.
     public var state: StableCode<ContentState>?
-    /// The newest release that is due and open to the server.
+    /// The newest release whose activation time has come and whose rollout has reached the server.
     public var intended: String?
     /// Whether the server responds, so that this entry is current.
     public var reachable: Bool?

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension FeedPage {
-    /// Writes it as `MeshJSON.encode` does.
+    /// Writes the page as JSON, with the same bytes as `MeshJSON.encode`.
     public func write(to writer: inout JSONWriter) {
         writer.object { writer in
             writer.member("caught_up", caughtUp)
@@ -31,6 +31,7 @@ extension ErasedRecords {
         writer.object { writer in
             writer.member("before_ms", beforeMs)
             writer.member("domain", domain)
+            // A place is a position in an author's log, and `life` is the log's writer generation.
             writer.array("places", places) { writer, place in
                 writer.object { writer in
                     writer.member("author", place.author)

@@ -10,11 +10,11 @@ package struct FleetChangesView: Codable, Sendable {
 
         /// The server has applied them, or there are none.
         package static let applied = Status(rawValue: "applied")
-        /// Its confirmation has not arrived.
+        /// The server's confirmation has not arrived.
         package static let pending = Status(rawValue: "pending")
-        /// It has the new seeds, but none has led to the centre, so it keeps the previous ones.
+        /// The server has not reached the centre through any new seed, so it keeps the old seeds.
         package static let unreached = Status(rawValue: "unreached")
-        /// Its release is too old.
+        /// The server's software is too old to apply fleet changes.
         package static let unsupported = Status(rawValue: "unsupported")
         /// The responding server does not receive the confirmations of that site.
         package static let unknown = Status(rawValue: "unknown")
@@ -46,7 +46,7 @@ package struct FleetChangesView: Codable, Sendable {
     package var v = meshAPIVersion
     /// Every signed change in hexadecimal, oldest first.
     package var changes: [String]
-    /// By site and name.
+    /// Sorted by site and name.
     package var servers: [Server]
     /// The ranges of sites that `servers` lacks because their partition did not respond.
     package var missing: [MissingRange]?

@@ -2,13 +2,13 @@
 
 /// The revocation of a server.
 public struct RevocationView: Codable, Sendable {
-    /// Its name, or a prefix of its node ID if its certificate is unknown here.
+    /// The revoked server's name, or a prefix of its node ID if its certificate is unknown here.
     public var node: String
     /// Its node ID, in hexadecimal.
     public var id: String
     /// Its site; nil if its certificate is unknown here.
     public var site: String?
-    /// When it was signed, in milliseconds since 1970 by the signer's clock.
+    /// When the document was signed, in milliseconds since 1970 by the signer's clock.
     public var createdMs: UInt64
     /// The operator's explanation.
     public var reason: String
@@ -64,7 +64,8 @@ public struct RevocationPlanView: Codable, Sendable {
     public var neighbours: [String]
     /// The unreachable neighbours. They may have records that the plan does not include.
     public var absent: [String]
-    /// The scopes that it may write but the responding node lacks. Its writes there would be void.
+    /// The scopes that the server may write but the responding node does not replicate. The
+    /// revocation would invalidate the server's writes in these scopes.
     public var unheld: [String]
     /// Its logs.
     public var logs: [Log]
@@ -115,7 +116,7 @@ public struct RevocationPlanView: Codable, Sendable {
 public struct RevokedView: Codable, Sendable {
     /// The API version.
     public var v = meshAPIVersion
-    /// Whether the node did not have it yet.
+    /// Whether the submitted document was new to the responding node.
     public var isNew: Bool
 
     /// Creates a response.
@@ -215,7 +216,7 @@ public struct EnrolmentsView: Codable, Sendable {
 public struct EnrolledView: Codable, Sendable {
     /// The API version.
     public var v = meshAPIVersion
-    /// Whether the node did not have it yet.
+    /// Whether the submitted document was new to the responding node.
     public var isNew: Bool
 
     /// Creates a response.
@@ -232,9 +233,10 @@ public struct RootView: Codable, Sendable {
     public var name: String
     /// The version of the root document.
     public var version: UInt32
-    /// When it was signed, in milliseconds since 1970 by the signer's clock.
+    /// When the document was signed, in milliseconds since 1970 by the signer's clock.
     public var createdMs: UInt64
-    /// Whether the node has the allowlist of retired keys' signatures, which its first peer sends.
+    /// Whether the node also has the allowlist, which names the signatures of retired keys that
+    /// stay valid. A node that lacks the allowlist receives it from its first peer.
     public var isWhole: Bool
     /// The newest epoch of the mesh's secret that the node knows.
     public var secretEpoch: UInt32
@@ -267,7 +269,7 @@ public struct SecretView: Codable, Sendable {
     public var v = meshAPIVersion
     /// The newest epoch that the node knows.
     public var epoch: UInt32
-    /// Whether the node did not have it yet.
+    /// Whether the submitted document was new to the responding node.
     public var isNew: Bool
     /// True if the submitted change is stored in a database that has a standby.
     public var reachesStandby: Bool?

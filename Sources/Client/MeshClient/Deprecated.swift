@@ -8,7 +8,7 @@ public import MeshAPI
     internal import Foundation
 #endif
 
-/// Methods of release bf53ad9.
+/// Methods that keep programs written for release 0.1.0 (commit bf53ad9) compiling.
 extension NodeClient {
     /// Writes a key.
     @available(*, deprecated, message: "use put(_:_:body:contentType:options:)")

@@ -9,7 +9,7 @@ internal import Synchronization
     internal import Foundation
 #endif
 
-/// A write that may have taken effect, or may still. It is not a refusal.
+/// The error for a write that may have taken effect, or may do so later. It is not a refusal.
 public struct OutcomeUnknown: Error, Sendable {
     /// Pass this to `SiteClient.write(repeating:within:_:)` with the same write.
     public let idempotencyKey: String
@@ -17,7 +17,7 @@ public struct OutcomeUnknown: Error, Sendable {
     public let cause: any Error
 }
 
-/// Tracks whether an attempt of one write may have taken effect, or may still.
+/// Tracks whether any attempt to send one write may have taken effect, or may do so later.
 final class WriteAttempts: Sendable {
     private struct State {
         var key: String

@@ -16,6 +16,9 @@ package import MeshTrust
 /// routes every input to the components that it concerns, and fixes their order. Start with
 /// `Replicator` to see how a commit reaches a neighbour and how a network partition heals.
 ///
+/// The gateway is the server that a site elects to carry its WAN traffic. Rights are the amount
+/// that a server may subtract from a bounded counter. Losers are commits that lost a fork.
+///
 /// It is copyable only because the compiler takes minutes to check a noncopyable type of this size.
 package struct Engine {
     /// A seed is reported as down after this many failed dials in a row.
@@ -67,6 +70,7 @@ package struct Engine {
         (self.membership, self.tuning, random) = (membership, tuning, SeededGenerator(seed: seed))
         links = LinkTable(own: own, limits: limits)
         keepAlive = KeepAlive(limits: limits, tuning: tuning)
+        // The constant ("dial" in ASCII) gives the dialler a random sequence of its own.
         let plan = DialPlan(
             own: own.node, seeds: seeds + configuredSeeds, tuning: dialling,
             entropy: SeededGenerator(seed: seed ^ 0x6469_616c), now: now)
@@ -153,7 +157,8 @@ package struct Engine {
         case .leave: membership.declare(status: .left)
 
         case .duplicateBeaconReceived, .cloneDetected:
-            // Until the duplicate has heard a beacon too, its reports overwrite this server's.
+            // Another process has this node's key. Send a beacon soon so that it notices too,
+            // because until then its health reports overwrite this server's.
             if !hasDuplicate(now) { beacons.expedite(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)
         case .host(let state): selfCheck.host = state
@@ -254,7 +259,7 @@ package struct Engine {
             dialler.dialWhileRevoked(random: &random, now: now, &out)
             return membership.tick(now)
         }
-        // The store counts as failed for the whole back-off, although nothing tests it meanwhile.
+        // Replication pauses after a store error, and the store counts as failed until it resumes.
         let isPaused: Bool = replicator.pollStore(isDiskFailing: selfCheck.isDiskFailing, now: now)
         if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
         maintainTopology(now)
@@ -339,7 +344,7 @@ package struct Engine {
         switch action {
         case nil: break
         case .idle: replicator.scheduleNextRound(on: link, random: &random, now: now)
-        // A link that is about to be left to the gateway is not worth a round.
+        // This WAN link will be closed in favour of the gateway's, so skip anti-entropy on it.
         case .initiate where !link.isSameSite && reliesOnGateway(now): break
         case .initiate, .respond:
             let turn: SyncTurn? = if case .respond(let turn) = action { turn } else { nil }
@@ -388,7 +393,7 @@ package struct Engine {
         if link.isMetered { out.send(.metered, to: id) }
         replicator.offerLosers(to: link, now: now, &out)
         reportGossip.sendAll(to: link, membership: membership, now: now, &out)
-        // The neighbours learn of an uplink at once, before they start a round on one of theirs.
+        // Announce a WAN link at once, before neighbours start anti-entropy on their own WAN links.
         if !link.isSameSite {
             gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
         }

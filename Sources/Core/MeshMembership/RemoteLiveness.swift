@@ -22,13 +22,14 @@ struct RemoteLiveness: Sendable {
 
     enum Reception: Equatable {
         case accepted
-        /// An earlier process of this node signed it, under a version that this one has not passed.
+        /// An earlier process of this node signed the vouch, and this one has not superseded it.
         case own
-        /// It is this node's own, and current or superseded.
+        /// This node signed the vouch, which is either its current one or superseded.
         case ignored
         /// These nodes must be admitted first.
         case needsCertificates([NodeID])
-        /// A voucher that has lost its counter is sent its newest vouch as the `correction`.
+        /// The vouch is not newer than the known one. If its signer sent it, the signer may have
+        /// lost its version counter, and is sent the known vouch as the `correction`.
         case stale(correction: Vouch?)
         case rejected(MembershipEvent)
     }
@@ -99,7 +100,7 @@ struct RemoteLiveness: Sendable {
     func isFirstHand(_ member: Member, table: MemberTable, isPartitioned: Bool) -> Bool {
         table.isSameSite(member) || member.isLinked || !validVouches(member.node, table).isEmpty
             || reporters(of: member.node).contains { table[$0]?.site == member.site }
-            // Everyone forwards this departure, because it gives a range to another partition.
+            // Everyone forwards a central server's departure, as its sites go to another partition.
             || (isPartitioned && member.isCentral && member.presence?.status == .left)
     }
 
@@ -112,7 +113,7 @@ struct RemoteLiveness: Sendable {
 
     // MARK: Vouches
 
-    /// - Parameter incarnation: this node's.
+    /// - Parameter incarnation: the incarnation number of this node.
     mutating func receive(
         _ vouch: Vouch, from sender: NodeID, incarnation: UInt64, table: MemberTable
     ) -> Reception {
@@ -190,7 +191,7 @@ struct RemoteLiveness: Sendable {
 
     /// Weighs the evidence for a member of another site.
     ///
-    /// - Parameter incarnation: this node's.
+    /// - Parameter incarnation: the incarnation number of this node.
     mutating func review(_ member: Member, incarnation: UInt64, table: MemberTable) -> Verdict {
         let status: Vouch.Status = firstHandStatus(of: member)
         let vouches: [Vouch] = validVouches(member.node, table)

@@ -9,9 +9,10 @@ package enum RecordJob: Sendable {
     case write(WriteRequest)
     /// Validates and merges a peer's commits.
     case ingest(ReceivedCommits)
-    /// Gives another server some of this node's rights to a bounded counter.
+    /// Gives another server some of this node's rights, which are the amount that a server may
+    /// subtract from a bounded counter without asking the others.
     case transfer(RightsRequest)
-    /// Gives the servers of the counters' sites their shares of this node's rights.
+    /// Distributes this node's rights to these counters among the servers of each counter's site.
     case rebalanceRights([KeyName])
     /// Removes corrupt data that a read has found, and marks it to be refetched.
     case quarantine(Set<CorruptItem>)
@@ -25,7 +26,7 @@ package enum RecordJob: Sendable {
     case rewriteUnproven(exceptOf: Set<String>)
     /// A step of retention or of an erasure.
     case purge(PurgeJob)
-    /// Records that a refused request must never be applied here.
+    /// Records that this node must never apply a request that another server has refused.
     case fence(RequestFence)
 }
 
@@ -42,18 +43,20 @@ package enum JobResult: Sendable {
 package enum RuleLimits {
     /// The maximum number of writes in a batch.
     package static let batchWrites = 1000
-    /// A further request joins a commit only if their records fit in this many bytes.
+    /// Several requests share one commit only while all their records fit in this many bytes.
     package static let draftBytes = 96 * 1024
-    /// The maximum number of writer generations in a lineage, where each inherits what the earlier
-    /// ones wrote. More make first commits longer, and fewer make version vectors longer.
+    /// The maximum length of a lineage: a chain of one node's writer generations, in which each
+    /// generation's first commit lists the earlier ones. A higher limit makes those commits longer,
+    /// and a lower limit makes version vectors longer.
     package static let lineageLengthMax = CommitHeader.inheritsMax
-    /// Purge lists never include higher sequence numbers, whatever frontier an author has signed.
+    /// The highest sequence number that retention lists for removal, whatever an author has signed.
     static let purgedSequenceMax: UInt64 = 1 << 30
-    /// How many of a scope's lineages one generation summarises. A later one does the rest.
+    /// For how many lineages of a scope one generation writes a summary (an empty commit that lists
+    /// where the lineage's logs end). A later generation summarises the rest.
     static let summariesMax = 16
     /// How many commits that lost a fork are retained for each author. The oldest is evicted.
     package static let losers = 4096
-    /// How many of its own rewritten records this node remembers. One that arrives again after its
-    /// eviction becomes a sibling of whatever has replaced it since.
+    /// How many records this node remembers having rewritten because they lost a fork. A forgotten
+    /// record that arrives again becomes a sibling (a concurrent version) of the key's later value.
     package static let savedLosers = 500_000
 }

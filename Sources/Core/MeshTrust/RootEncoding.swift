@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// The encoding and the signature checks of a root document's versions.
+/// Encodes and verifies the root document, which lists the keys that the mesh trusts. Each version
+/// after the first has a `Link` to its predecessor, whose root keys sign it too (`earlier`).
 extension RootDocument {
     /// The tag of the extension that encodes a `Link`.
     static let linkTag: UInt8 = 1

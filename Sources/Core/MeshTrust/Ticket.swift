@@ -28,7 +28,7 @@ package struct Ticket: Hashable, Sendable {
     package let grants: [Grant]
     /// Whether the node is a member only once an operator has approved its certificate.
     package let needsApproval: Bool
-    /// Present exactly if the node is central and has range grants.
+    /// Present exactly if the node is a central server whose grants cover only a range of sites.
     package let partition: PartitionRole?
 
     /// The caller has validated the names and counts.

@@ -24,7 +24,8 @@ package struct FileStamp: Equatable, Sendable {
         return lstat(path, &status) == 0 && FileStamp(status) == self
     }
 
-    /// Whether a write now could leave the same stamp. File systems round times to up to 2 s.
+    /// Whether the change time (`times[0]`) is so recent that another write could leave the stamp
+    /// unchanged, because file systems round times by up to 2 s.
     fileprivate var isRecent: Bool { (times[0] &- time(nil)).magnitude <= 2 }
 }
 
@@ -41,7 +42,7 @@ package final class ReleaseFile: Sendable {
     package struct Cursor: Sendable {
         fileprivate var range: Range<Int>
         fileprivate var chunk = 0
-        /// Where that chunk begins in the file.
+        /// The file offset of the next chunk to read, whose index in the manifest is `chunk`.
         fileprivate var offset = 0
         /// Reused for every piece, because each allocation of this size costs page faults.
         fileprivate var buffer: [UInt8] = []

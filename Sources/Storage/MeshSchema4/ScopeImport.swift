@@ -50,8 +50,8 @@ struct ScopeImport {
 
     /// Finds the highest known position of each log, and orders the commits by time.
     ///
-    /// Of several log entries under one key, schema 4 showed the earliest. The new store shows the
-    /// one that arrived first.
+    /// The order matters if a key has several log entries. Schema 4 showed the entry with the
+    /// earliest time, but the new store shows the one that arrived first.
     private func scan() throws -> (commits: [LegacyDatabase.CommitKey], ends: [NodeID: [Dot]]) {
         var ends: [Author: Dot] = [:]
         func note(_ dot: Dot) { ends[dot.author] = max(ends[dot.author] ?? dot, dot) }
@@ -91,7 +91,7 @@ struct ScopeImport {
         guard let certificate = translation.certificates[node] else { return }
         try store.certificates.add(certificate)
         guard policy.merge != .log else { return }
-        // A revoked author's summary is valid only if all its revocations have the same cutoffs.
+        // A revoked author's summary is valid only if all its revocations agree where its logs end.
         let cutoffs = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })
         guard cutoffs.count <= 1 else { return }
         try await ingest(

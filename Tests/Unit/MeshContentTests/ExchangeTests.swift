@@ -210,6 +210,7 @@ final class ContentWorld {
         for server in 1...3 { world.download(server, manifest) }
         world.run()
         for server in 1...3 { #expect(world.servers[server].complete == [manifest]) }
+        // The files total 1,600,000 bytes, and the protocol may add 2 %.
         #expect(world.wanBytes < 1_600_000 * 102 / 100)
     }
 
@@ -276,6 +277,7 @@ final class ContentWorld {
         world.run()
         for server in 1...3 { #expect(world.servers[server].complete == [manifest]) }
         let chunk = 3_000_000 / (world.servers[0].store.chunks[manifest]?.count ?? 1)
+        // `chunk` is only the average size of a chunk, so the bound has a margin of six chunks.
         #expect(world.wanBytes < 3_000_000 - (storedCount - 6) * chunk)
     }
 
@@ -362,6 +364,8 @@ final class ContentWorld {
     }
 }
 
+/// A patch encodes a chunk as a difference from an older release, the base. Only the site s1 may
+/// read this base, so s2 gets the plain bytes.
 @Test(arguments: ["s1", "s2"])
 func `a patch refers only to a base that the peer may read`(site: String) throws {
     var store = MemoryContentStore()

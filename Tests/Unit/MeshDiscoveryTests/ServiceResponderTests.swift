@@ -45,6 +45,7 @@ import Testing
         }
         // The header is that of an authoritative response without questions.
         #expect(bytes.prefix(6) == [0, 0, 0x84, 0, 0, 0])
+        // The SRV record has the class IN (1) and a TTL of 120 s, and the address is included.
         #expect(contains(bytes, [0, 33, 0, 1, 0, 0, 0, 120]) && contains(bytes, [10, 1, 2, 3]))
         guard case .multicast(let goodbye, after: .zero)? = responder.offer(nil, at: start).first
         else {
@@ -88,6 +89,8 @@ import Testing
         let label = "till-1 \(idPrefix)"
         // The compression pointer refers to the service type at offset 12.
         let target = [UInt8(label.utf8.count)] + Array(label.utf8) + [0xc0, 12]
+        // The argument is the second-lowest byte of the TTL, so 16 means 4,096 s and 1 means 256 s.
+        // A known answer suppresses the response if at least half of the full 4,500 s is left.
         func known(_ seconds: UInt8) -> [UInt8] {
             [0xc0, 12, 0, 12, 0, 1, 0, 0, seconds, 0, 0, UInt8(target.count)] + target
         }
@@ -126,6 +129,7 @@ import Testing
         let bytes = reply(
             to: query("_holdfast._tcp.local", 12), server: String(repeating: "n", count: 63),
             addresses: addresses)
+        // A DNS label has at most 63 bytes: 54 of the name, a space and 8 of the node ID.
         let label = String(repeating: "n", count: 54) + " " + service.node.description.prefix(8)
         #expect(contains(bytes, [63] + label.utf8) && bytes.count <= 512)
         // Only additional records were left out, so the truncation bit is clear.

@@ -61,7 +61,7 @@ extension TestMesh {
         #expect(!half.ticket.hasGrants(of: mesh.certificate("s2").ticket))
     }
 
-    @Test func `divides without gaps, and parses only its own spelling`() throws {
+    @Test func `divides without gaps, and parses only the canonical text of a range`() throws {
         let thirds = try #require(SiteRange.all.divided(into: 3))
         #expect(thirds.map(\.description) == ["0000-5554", "5555-aaa9", "aaaa-ffff"])
         #expect(SiteRange.all.isCovered(by: thirds.reversed()))
@@ -95,7 +95,7 @@ extension TestMesh {
         }
     }
 
-    @Test func `belong to the oldest member that covers a slot`() {
+    @Test func `assign each slot to the oldest central server that covers it`() {
         let tickets = Dictionary(uniqueKeysWithValues: [hq, p1, p2].map { ($0.node, $0.ticket) })
         func owners(without gone: Certificate...) -> [String] {
             PartitionMap(tickets) { !gone.map(\.node).contains($0) }.shares
@@ -107,7 +107,7 @@ extension TestMesh {
         #expect(!PartitionMap(tickets) { $0 == hq.node }.isPartitioned)
     }
 
-    @Test func `refer a foreign site to at most eight servers`() {
+    @Test func `refer a site outside their range to at most eight servers`() {
         var harness = EngineHarness(p1)
         _ = harness.step(.known([KnownNode(p2)]))
         let (id, effects) = harness.link(mesh.certificate("s1"), dialled: false)
@@ -128,7 +128,7 @@ extension TestMesh {
         #expect(harness.wait(2).dialled == ["p2:7374"])
     }
 
-    @Test func `leave a site with the oldest of them`() {
+    @Test func `do not take over a site that is linked to an older partition`() {
         var harness = EngineHarness(mesh.certificate("s1"))
         _ = harness.link(hq, dialled: true)
         _ = harness.step(.known([KnownNode(p1), KnownNode(p2)]))
@@ -137,6 +137,7 @@ extension TestMesh {
         #expect(harness.wait(0.2).closed == [id])
     }
 
+    /// A server drains before it leaves the mesh, and `.stay` cancels the departure.
     @Test func `send their sites away while they drain, and take them back if they stay`() {
         var harness = EngineHarness(hq)
         let shop = mesh.certificate("s1")
@@ -149,7 +150,7 @@ extension TestMesh {
         #expect(harness.link(shop, dialled: false).1.closed.isEmpty)
     }
 
-    @Test func `hear only of their own sites`() {
+    @Test func `receive membership gossip only about the sites in their range`() {
         var harness = EngineHarness(hq)
         let shop = mesh.certificate("s1")
         _ = harness.step(.known([p1, p2, shop].map { KnownNode($0) }))

@@ -11,7 +11,7 @@ import Testing
 @Suite struct `The address cache` {
     private var cache = AddressCache()
 
-    @Test mutating func `survives encoding and ignores the order of an answer`() throws {
+    @Test mutating func `survives encoding and ignores the order of the addresses`() throws {
         cache.remember(["192.0.2.1:1", "[fe80::1%eth0]:1"], for: "centre.test:1")
         cache.remember(["[fe80::1%eth0]:1", "192.0.2.1:1"], for: "centre.test:1")
         #expect(cache.encoded == Array("centre.test:1 192.0.2.1:1 [fe80::1%eth0]:1\n".utf8))
@@ -20,6 +20,7 @@ import Testing
         #expect(cache["centre.test:1"] == ["192.0.2.2:1"])
     }
 
+    /// The cache evicts the oldest name, and keeps eight addresses for each name.
     @Test mutating func `is bounded`() throws {
         let answer = (1...20).compactMap { Address(host: "192.0.2.\($0)", port: 1) }
         let names = (0...AddressCache.namesMax).compactMap { Address(host: "n\($0)", port: 1) }
@@ -37,6 +38,9 @@ import Testing
 }
 
 @Suite struct `A failed dial` {
+    /// The first attempt dials the name, and the fallback dials the cached addresses. The stage is
+    /// the step that failed. It is conclusive if it shows that the name itself is wrong: the lookup
+    /// fails permanently, or the name leads to a web server or leads a central server to itself.
     @Test func `reports the first attempt's stage only if that is conclusive`() {
         let cases: [(first: DialError.Stage, isCentral: Bool, isKept: Bool)] = [
             (.lookup(isTemporary: true), false, false), (.lookup(isTemporary: false), false, true),

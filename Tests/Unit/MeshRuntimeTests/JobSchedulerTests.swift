@@ -72,12 +72,16 @@ import Testing
     @Test func `a throttled job pauses in proportion to its work, within limits`() async {
         let result = await play(
             .throttled(factor: 20, limit: .seconds(100)), [Run(), Run(seconds: 2), Run(seconds: 8)])
+        // The pauses are 10 s (the minimum), 20 × 2 s, and 100 s (the limit) instead of 20 × 8 s.
         #expect(result.starts == [10, 20, 62, 170])
     }
 
     @Test func `a failure is reported again only if it differs or had ceased`() async {
         let lasting = [Run(fault: .full), Run(), Run(seconds: 500, fault: .full)]
         let later = [Run(fault: .busy), Run(seconds: 100), Run(fault: .busy)]
+        // The second `full` is not reported, because its run starts within two minutes of the
+        // first. `busy` is reported at 540 as a different error, and at 660 as two minutes have
+        // passed.
         #expect(await play(.fixedDelay, lasting + later).reports == [10, 540, 660])
     }
 

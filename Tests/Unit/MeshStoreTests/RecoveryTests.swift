@@ -147,6 +147,8 @@ import Testing
             try storage.journal.finishRefill(of: storage.store.reader).isEmpty == isCheckpointed)
     }
 
+    /// Each argument precedes the byte to corrupt in SQLite's schema table. A row there stores its
+    /// type, name, table name and root page without separators, as in "table", "log", "log".
     @Test(arguments: ["arrival INTEGER PRIMARY", "WHERE gone IS", "tableloglog", "tablemetameta"])
     func `a corrupt table definition or root page number loses nothing`(text: String) throws {
         var bytes = stopped
@@ -179,13 +181,16 @@ import Testing
     }
 
     @Test func `lost commits of unreplicated records are signed again`() async throws {
+        // The table `batch` holds the signed commit headers.
         try mesh.execute("DELETE FROM batch WHERE first BETWEEN 30 AND 40", in: identity)
         let store = try mesh.recovering(identity).store
         let replica = try await replica(of: store)
         #expect(try currentCount(in: replica) == Self.keys.count)
     }
 
-    @Test func `parity keeps the rest of an unreplicated batch provable`() async throws {
+    /// A peer needs the hashes of all 40 records to verify the commit. Stored XOR parity recovers
+    /// those of the 10 deleted records, so the peer accepts the other 30.
+    @Test func `a commit that has lost some records still replicates the others`() async throws {
         let author = try mesh.store(identity)
         let writes = try (10..<50).map { Write(.put, try RecordKey("b\($0)"), body: [7]) }
         _ = try await author.writer.write(WriteRequest(scope: menu, writes: writes))

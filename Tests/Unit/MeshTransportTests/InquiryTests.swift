@@ -9,8 +9,10 @@ import Testing
 @testable import Mesh
 
 /// An inquiry is a request from an operator that is delivered to a server through the store.
-/// `.rights` only queries the rights to decrement bounded counters, but `.releaseRights` changes
-/// them, so it must not take effect long after it was sent.
+///
+/// Rights are the amount that a server may subtract from a bounded counter. The topic `.rights`
+/// only reads them. `.releaseRights` reassigns them, so it must not take effect long after it was
+/// sent.
 @Suite struct InquiryTests {
     @Test(arguments: [Inquiry.Topic.releaseRights, .rights])
     func `only a release of rights expires, after five minutes`(topic: Inquiry.Topic) async throws {

@@ -40,7 +40,11 @@ enum FeedVectors {
 /// Checks the decoded values of the vectors that `Tests/Support/format-vectors.py` writes.
 ///
 /// A round trip alone would miss a mistake that the encoder and the decoder share. It also leaves
-/// extensions unparsed, because records and policy documents keep them as bytes.
+/// extensions (optional fields with a numeric tag) unparsed, because records and policy documents
+/// keep them as bytes.
+///
+/// The expected numbers are those that the script encodes. A `HybridTime` has the milliseconds
+/// above a 16-bit counter, hence `time << 16`.
 @Suite struct `The vectors derived from the specifications` {
     private let mesh: TestMesh
     private let author: Author
@@ -95,6 +99,7 @@ enum FeedVectors {
         #expect(extensions.fields == [fingerprint.field])
     }
 
+    /// A reassertion repeats a write in order to supersede a stale retry that overwrote it.
     @Test func `carry a reassertion in extension 131`() throws {
         let extensions: Extensions = try record("reassertion").extensions
         let original = Reassertion.Write(
@@ -106,6 +111,8 @@ enum FeedVectors {
         #expect(extensions.fields == [reassertion.field])
     }
 
+    /// A cell is one node's part of a counter. A cancellation takes back an increment that another
+    /// node, the witness, also applied because the client retried.
     @Test func `carry a cell's cancellations in extension 132`() throws {
         let record: Record = try record("cancellations")
         let cell: CounterCell = try #require(CounterCell(record))
@@ -116,6 +123,8 @@ enum FeedVectors {
         #expect(cell.record(record.key, stamp: record.stamp) == record)
     }
 
+    /// A claim records that a node has taken over the amount that another node, the source, was
+    /// allowed to subtract from a bounded counter.
     @Test func `carry a cell's claims in extension 139`() throws {
         let claiming: Record = try record("claims")
         let cell: CounterCell = try #require(CounterCell(claiming))
@@ -127,6 +136,7 @@ enum FeedVectors {
         #expect(CounterCell(try record("claims-ignored"))?.claims == [])
     }
 
+    /// An origin is the name with which a connector to an external system marks its writes.
     @Test func `carry an origin in extension 133`() throws {
         let extensions: Extensions = try record("origin").extensions
         let origin: WriteOrigin = try #require(WriteOrigin(extensions))

@@ -17,6 +17,7 @@ import Testing
             .split(separator: "\n").dropFirst().map(String.init)
     }
 
+    /// The file is one byte longer than 64 KiB, so it needs two chunks.
     @Test func `a file has the head and the keys of its specification`() throws {
         let head = FileHead(
             size: 65_537, type: "image/png", hash: Blake2b.hash(Array(repeating: 0, count: 65_537)),
@@ -31,7 +32,9 @@ import Testing
         #expect(parts.allSatisfy { FilePart.owner(of: $0) == key })
     }
 
-    /// Each argument is a text in the valid head, and its replacement.
+    /// Each argument is a text in the valid head, and its replacement. The cases are a negative
+    /// size, a size of 64 MiB plus one byte, a line break in the media type, a missing member and
+    /// truncated JSON.
     @Test(arguments: [
         ["65537", "-1"], ["65537", "67108865"], ["png", #"png\r\n"#], ["upload", "other"],
         ["}", ""],

@@ -3,8 +3,9 @@
 import MeshCore
 import MeshLink
 
-/// Generates valid and invalid test vectors for the envelopes of link messages. Payloads, such as
-/// ack requests (`want`) and acks (`holding`), have vectors of their own ("judged apart").
+/// Generates valid and invalid test vectors for the envelopes of link messages. Where a description
+/// says "judged apart" or "likewise", the payload is a placeholder, because its format has separate
+/// vectors. In the file names, `want` is an ack request and `holding` is an ack.
 ///
 /// The last string of each case is the description in the vector's file. Raw bytes start with the
 /// message type: 46 is `leaving`, 58 is `window`, and 200 and 201 are unassigned.
@@ -42,6 +43,7 @@ enum LinkVectors {
         try writeValid(
             "want-ok", .ackRequest([1, 2, 3]), "A question who holds a log: judged apart.")
         try writeValid("holding-ok", .ack([1, 2, 3]), "A word about that, likewise.")
+        // A receiver skips an unknown message type if it is even, and refuses it if it is odd.
         try writeValid("unknown-even-ok", .unknown(200), "A later version's, that may be skipped.")
         try write(
             "unknown-odd", "refused \(WireError.invalid("message type 201"))", [201],

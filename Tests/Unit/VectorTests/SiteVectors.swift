@@ -5,7 +5,12 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// Generates valid and invalid test vectors for client tokens, diagnostic requests and server URLs.
+/// Generates valid and invalid test vectors for client tokens, diagnostic requests (inquiries) and
+/// server URLs. The last string of each case is the description in the vector's file.
+///
+/// `replacing` corrupts one byte, which it finds by the length prefix or other bytes that follow.
+/// It changes a grant's permission from 2 (add) to the undefined 4, an inquiry's topic from 2
+/// (`why`) to the undefined 9, and a response's HTTP status from 200 to 100.
 enum SiteVectors {
     static func write() throws {
         let grants = try ["orders:a:till-4/", "*:r"].map { try #require(AppGrant($0)) }

@@ -2,7 +2,7 @@
 
 internal import MeshAPI
 
-/// Tracks the dead letters replayed to one record, to decide whether another may overwrite it.
+/// Decides whether replaying a dead letter (a message that failed earlier) may overwrite a record.
 ///
 /// A replay gives an old value a new timestamp. Without this history, the first replayed letter
 /// would look like a newer write, and would block the later letters for the same record.

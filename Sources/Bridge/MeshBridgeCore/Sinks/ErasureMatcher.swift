@@ -25,13 +25,15 @@ package struct ErasureMatcher: Sendable {
     package func matches(_ key: String) -> Bool {
         hashes.contains { length, hashes in
             if let length, !(0...key.utf8.count).contains(length) { return false }
+            // The hash input is the domain, the length of `rest` (64-bit little-endian) and `rest`.
             let rest: [UInt8] = salt + key.utf8.prefix(length ?? key.utf8.count)
             let count: [UInt8] = (0..<8).map { UInt8(truncatingIfNeeded: rest.count >> (8 * $0)) }
             return hashes.contains(Hex.encode(Blake2b.hash(domain + count + rest).array))
         }
     }
 
-    /// Whether the key matches and the version precedes the erasure, by log position or by time. A
+    /// Whether the key matches and the version precedes the erasure, either by its timestamp or by
+    /// one of the erasure's log positions (`places`, in which `life` is the writer generation). A
     /// deletion without a version has no timestamp, and counts as earlier.
     package func covers(
         key: String, writtenMs: UInt64?, author: String?, generation: String?, sequence: UInt64?

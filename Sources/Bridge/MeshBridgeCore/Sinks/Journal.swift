@@ -29,20 +29,20 @@ package struct Checkpoint: Codable, Sendable {
 /// all of its parts exist, so every prefix of a journal gives a consistent, earlier position.
 package struct JournalWriter: Sendable {
     package static let partBytesMax = 48 << 10
-    /// What a part costs beside its bytes. It bounds the number of parts in a journal.
+    /// The bytes charged to `budget` for each part, which bounds the number of parts in a journal.
     private static let partOverhead = 1 << 10
 
     private let minimumBytes: Int
     /// How many more bytes of updates may be written before the next snapshot is due.
     private var budget = 0
 
-    /// - Parameter minimumBytes: the least amount of updates between two snapshots.
+    /// - Parameter minimumBytes: the smallest budget for updates between two snapshots.
     package init(minimumBytes: Int) { self.minimumBytes = minimumBytes }
 
     /// Whether the next checkpoint starts a new journal.
     package var needsSnapshot: Bool { budget <= 0 }
 
-    /// Call this if parts may not have been stored.
+    /// Makes the next checkpoint a snapshot. Call this if earlier parts may not have been stored.
     package mutating func restart() { budget = 0 }
 
     /// Encodes `update`, or `progress` if a snapshot is due, with the other members of `base`.

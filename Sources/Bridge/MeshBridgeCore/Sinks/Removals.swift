@@ -26,6 +26,7 @@ package struct Removals: Sendable {
         return (byScope[change.scope] ?? []).contains { removal, matcher in
             if let matcher { return matcher.covers(change) }
             if let key = removal.key { return change.key?.utf8.elementsEqual(key.utf8) == true }
+            // An author and a writer generation (`life`) identify the log of a retraction.
             return removal.author == change.author && removal.life == change.life
                 && (change.sequence ?? 0) > (removal.sequence ?? .max)
         }

@@ -86,7 +86,8 @@ final class NATSConnection {
         if natsConnection_IsClosed(handle) { throw BridgeError("NATS: the connection was closed") }
     }
 
-    /// Like the static `check`. A request without permission gets no response, and so times out.
+    /// Throws unless the status is OK. The server never responds to a request that the user may not
+    /// make, so a timeout is reported as a `Denial` if the server has signalled one.
     func check(_ status: natsStatus) throws {
         if status == NATS_TIMEOUT { try requirePermitted() }
         try Self.check(status)
@@ -103,7 +104,8 @@ final class NATSConnection {
         throw Denial(description: "NATS: \(reason)")
     }
 
-    /// Tests the permission for a subject of JetStream, with a message that it always rejects.
+    /// Tests whether the user may publish to a JetStream subject. The test message has malformed
+    /// JSON and an invalid stream name, so JetStream rejects it and nothing is changed.
     func probe(_ subject: String) throws {
         let invalid = Publication(
             subject: subject, headers: [("Nats-Expected-Stream", ".")], body: Array("{".utf8))

@@ -12,8 +12,9 @@ struct PostgresBackfill {
 
     /// Fills the columns that the rows of a namespace lack, in one transaction.
     ///
-    /// A value that does not fit its column stays NULL. The first call then throws `DataGap` and
-    /// notes that in `reported`. Only the next call commits, so a crash cannot hide the loss.
+    /// A value that does not fit its column stays NULL. In that case, the method throws `DataGap`
+    /// without committing, and adds the namespace to `reported`. The caller's retry then commits.
+    /// The loss is thus reported before the commit, so a crash cannot hide it.
     func run(namespace: String, reported: inout Set<String>) throws {
         let table = schema.table(for: namespace)
         let columnIDs = try schema.settings.columns.map { column in

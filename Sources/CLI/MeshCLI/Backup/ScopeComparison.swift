@@ -46,7 +46,7 @@ struct ScopeComparison {
 
     /// Calls `visit` for each key. A key that was erased counts as absent from the backup.
     ///
-    /// - Returns: The number of such keys, and of the expired ones that were left out.
+    /// - Returns: How many keys of the backup have been erased, and how many have expired.
     func run(visit: (KeyDifference) throws -> Void) async throws -> (erased: Int, expired: Int) {
         var (erasedCount, expiredCount) = (0, 0)
         var (old, live) = (

@@ -63,8 +63,8 @@ struct FleetTable {
         }
     }
 
-    /// Returns the names in lower case. One that resembles a missing column is refused, because
-    /// ignoring it would create tickets without, say, their seeds.
+    /// Returns the titles in lower case. An unknown title that resembles a missing column is
+    /// refused, because ignoring a misspelt `seeds`, say, would create tickets without seeds.
     private func checked(_ titles: [String], line: Int) throws -> [String] {
         let (names, known) = (titles.map { $0.lowercased() }, Self.required + Self.optional)
         if let twice = known.first(where: { name in names.count { $0 == name } > 1 }) {
@@ -84,6 +84,7 @@ struct FleetTable {
         return names
     }
 
+    /// Whether `name` contains the stem of `column` ("seed", "appro") or is a close misspelling.
     private static func resembles(_ name: String, _ column: String) -> Bool {
         name.contains(column.prefix(column.count > 6 ? 5 : column.count - 1))
             || (name.count < 12 && name.difference(from: column).count <= column.count / 3)

@@ -29,7 +29,7 @@ package struct Header {
         else { return nil }
         let (row, below) = (sample[best], sample[(best + 1)...])
         let all = Self.names(in: row).enumerated().map { Column(name: $1, index: $0) }
-        // Data frames write their index as one column without a name.
+        // Keep a single unnamed column with data, because pandas and R export row labels that way.
         let unnamed = all.filter { column in
             column.name.isEmpty && below.first?[column.index].isEmpty == false
         }

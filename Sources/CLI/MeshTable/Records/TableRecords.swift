@@ -10,7 +10,8 @@ package final class TableRecords: RecordReader {
 
     private let options: RecordOptions
     private let warnings: Warnings
-    /// Each column's cell index in a row. `keys`, `counter` and `declared` refer to columns.
+    /// For each column in `names`, the index of its cell in a row. `keys`, `counter` (the column
+    /// with a counter's amount) and the keys of `declared` are positions in `names`.
     private let indexes: [Int]
     private let keys: [Int]
     private let counter: Int?

@@ -60,7 +60,8 @@ struct RequestScheduler {
                 manifest: manifest, chunks: chunks.sorted(), sentAt: now)
             request.byteCount = chunks.reduce(0) { $0 + Int(layout.chunks[$1].byteCount) }
             var patchBase: ContentMessage.Base?
-            // Ranges can describe only ascending indices.
+            // Ask for a patch against `base`, which lists chunks of the old release. The request
+            // encodes both lists as ranges, so both must be in ascending order.
             if let base, let old = fetch.old, chunks == request.chunks, base == Set(base).sorted() {
                 request.base = base
                 patchBase = ContentMessage.Base(manifest: old, chunks: base.ranges)

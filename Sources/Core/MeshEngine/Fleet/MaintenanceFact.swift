@@ -12,7 +12,8 @@ package enum MaintenanceFact: Hashable, Sendable {
     case expiryFailing(Bool)
     /// Whether a file is listed whose content was deleted.
     case fileContentMissing(Bool)
-    /// The first report should wait for `issues`, or a restart would briefly clear them.
+    /// Delays the first health report until `issues` arrives. Otherwise a restarted server would
+    /// briefly report that it has no issues.
     case issuesPending
     /// The result of the server's assessment of itself.
     case issues([ReportedIssue])

@@ -2,9 +2,10 @@
 
 /// Learns how long a metered link may be idle before a NAT or firewall forgets its connection.
 ///
-/// An outage also kills an idle link, so the interval is shortened only if the link has not
-/// survived it since the previous loss. After a long stable period the next longer interval gets a
-/// trial. A failed trial costs a reconnection, so each one quadruples that period.
+/// An outage also kills an idle link, so a loss does not shorten the interval if the link has
+/// survived a full idle interval since the previous loss. After a long stable period, the next
+/// longer interval gets a trial. A failed trial costs a reconnection, so each failure quadruples
+/// the stable period that the next trial requires.
 struct KeepAliveInterval: Equatable {
     /// Percentages of the longest interval. From 90 s they give 45 s and 27 s, which fit the common
     /// NAT timeouts of 60 s and 30 s. Anything shorter would exceed the monthly traffic budget.

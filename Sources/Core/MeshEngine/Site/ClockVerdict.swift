@@ -24,8 +24,9 @@ package struct ClockReading: Sendable {
     package let isCheckedByCentre: Bool
 }
 
-/// Ranks clocks as NTP ranks strata: central servers first, then the site servers that are linked
-/// to one. Among servers of one rank, and for a central server itself, the majority decides.
+/// Judges this host's clock by those of its peers, the witnesses. It ranks them as NTP ranks
+/// strata: central servers first, then the site servers that are linked to a central server. Among
+/// servers of one rank, and when this server is itself central, the majority decides.
 struct ClockVerdict {
     struct Witness {
         enum Rank {

@@ -39,7 +39,7 @@ struct NameHolders {
     /// Returns `SITE/NAME`, or nil if the node claims no name.
     func name(of node: NodeID) -> String? { newest[node]?.name?.description }
 
-    /// The serial of a node's newest ticket.
+    /// The serial of a node's newest ticket. Serials sort by the time of the ticket's creation.
     func serial(of node: NodeID) -> [UInt8]? { newest[node]?.serial }
 
     /// Whether a node has the name that its newest ticket gives it.
@@ -77,7 +77,7 @@ struct NameHolders {
         } ?? true
     }
 
-    /// Whether the newest ticket that a node has presented is none of these.
+    /// Whether the serial of the newest ticket that a node has presented is absent from `serials`.
     func hasNewer(_ node: NodeID, than serials: [[UInt8]]) -> Bool {
         newest[node].map { !serials.contains($0.serial) } ?? false
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Applies the subschemas of a graph to a value and its parts.
+/// Validates a value against a JSON Schema, given as a graph of subschemas whose root has ID 0.
 ///
 /// A mismatch is returned and an exhausted budget is thrown, so `not` and `anyOf` cannot mistake
 /// one for the other.
@@ -32,7 +32,7 @@ struct SchemaEvaluator {
         return try check(value, against: id, &evaluated)
     }
 
-    /// Adds to `outer` only if the value matches.
+    /// If the value matches, adds the members or elements that this subschema covered to `outer`.
     private mutating func check(
         _ value: SchemaValue, against id: ID, _ outer: inout Evaluated
     ) throws(Exhausted) -> SchemaMismatch? {

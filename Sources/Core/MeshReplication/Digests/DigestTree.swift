@@ -5,9 +5,10 @@ internal import MeshCrypto
 
 /// The Merkle tree over the live (not superseded) records of one author in one scope.
 ///
-/// It is ordered by sequence number, so after a network partition only the tails differ, whatever
-/// keys were written. Equal sets have equal roots. Nodes use domain-separated hashes, because a
-/// writer could choose records that cancel out in an XOR or a sum. See the article `Digests`.
+/// The tree is ordered by sequence number, so after a network partition only the tails differ,
+/// whatever keys were written. Equal sets have equal roots. Records are combined by hashing,
+/// because a writer could choose records that cancel out in an XOR or a sum. A hash input starts
+/// with 0 for a leaf, 1 for an inner node and 2 for a `LogState`. See the article `Digests`.
 package enum DigestTree {
     /// The number of sequence numbers per leaf.
     package static let leafSpan: UInt64 = 64

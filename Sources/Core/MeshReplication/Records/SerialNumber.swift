@@ -5,7 +5,7 @@ package import MeshCore
 /// A consecutive number for a sales receipt, carried by a log entry. Layout: `RecordFormat`.
 package struct SerialNumber: Hashable, Sendable {
     private static let tag: UInt8 = 134
-    /// An upper bound of the extension's size, with its tag and length.
+    /// The extension's maximum size: tag and length (3), series (1 + 255) and number (8).
     package static let fieldByteCountMax: Int = 3 + 1 + 255 + 8
     /// Every JSON parser can represent numbers up to this one.
     package static let numberMax: UInt64 = 1 << 53 - 1

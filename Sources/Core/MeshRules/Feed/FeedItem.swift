@@ -8,7 +8,7 @@ package struct FeedItem: Sendable {
     package enum Kind: Sendable {
         /// A log entry or the state of a key. `version` is nil if the key has no record left.
         case change(RecordKey, version: StoredVersion?, state: KeyState, origin: WriteOrigin?)
-        /// The records of a log after this one were revoked.
+        /// The records that follow the given position in its author's log were revoked.
         case retraction(Dot)
         /// Retention or an erasure has removed the records of a key.
         case removal(RecordKey, Removal)
@@ -34,7 +34,8 @@ package struct FeedItem: Sendable {
             origin: WriteOrigin(entry.record.extensions))
     }
 
-    /// The state of a key, merged from its live versions.
+    /// The state of a key, merged from its live versions. `generation` is a counter that gives a
+    /// repeated state a new event ID. It is unrelated to writer generations.
     package init(stateOf key: KeyName, _ versions: [StoredVersion], generation: UInt64) {
         let state = KeyState(key.key, versions)
         id = EventID.state(of: key.key, in: key.scope, etag: state.etag, generation: generation)

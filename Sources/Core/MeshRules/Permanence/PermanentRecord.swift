@@ -24,7 +24,7 @@ package struct PermanentRecord: Hashable, Sendable {
             }
         }
 
-        /// The scope's other keys are ordinary records.
+        /// The key prefix of the permanent records. The scope's other keys are ordinary records.
         package var keyPrefix: [UInt8] {
             switch self {
             case .tokenRevocation: Array("revoked/".utf8)
@@ -79,7 +79,7 @@ package struct PermanentRecord: Hashable, Sendable {
 
     package var id: Digest { Blake2b.hash(encoded) }
 
-    /// The write that stores it in its own scope again.
+    /// The write that restores this record in its original scope.
     package var write: Write { Write(.put, name.key, contentType: kind.contentType, body: body) }
 
     /// For a token revocation, the key of the revoked token.
@@ -89,12 +89,13 @@ package struct PermanentRecord: Hashable, Sendable {
         return (try? RecordKey(validating: bytes)).map { KeyName(scope: name.scope, key: $0) }
     }
 
-    /// Whether the live versions of its key include it. Only a policy's key has several values.
+    /// Whether this record is among the live versions of its key. The bodies are compared only for
+    /// a policy, because the key of any other kind has only one possible value.
     package func isAmong(_ versions: [HeldVersion]) -> Bool {
         versions.contains { kind != .policy || $0.record.body == body }
     }
 
-    /// Whether its signer's key is current, or it was retained when that key was retired.
+    /// Whether the signing key is current, or the record was allowlisted when that key was retired.
     package func isValid(under root: RootDocument) -> Bool {
         switch kind {
         case .tokenRevocation: true

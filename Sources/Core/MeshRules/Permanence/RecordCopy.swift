@@ -5,8 +5,8 @@ package import MeshCrypto
 internal import MeshReplication
 package import MeshTrust
 
-/// A copy of a record that must survive the loss of its log (a `PermanentRecord`). It is stored in
-/// another scope, together with what a reader needs to verify it.
+/// A copy of a `PermanentRecord`, which must stay in force even if its author's log is revoked or
+/// rolled back. The copy is stored in another scope, with what a reader needs to verify it.
 package struct RecordCopy: Sendable {
     /// A central server's signature of a token revocation, which no operator signs.
     ///
@@ -60,7 +60,7 @@ package struct RecordCopy: Sendable {
         return writer.bytes
     }
 
-    /// A site may not endorse even its own revocations, or it could make its junk permanent.
+    /// Only central servers endorse. Otherwise a site could make arbitrary revocations permanent.
     package static func mayEndorse(_ record: PermanentRecord, as signer: Certificate) -> Bool {
         record.kind == .tokenRevocation && signer.ticket.isCentral
             && NamespacePolicy.tokens.admits([signer], to: record.name.scope)

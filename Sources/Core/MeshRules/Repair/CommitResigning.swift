@@ -6,9 +6,10 @@ internal import MeshReplication
 
 /// Rebuilds and signs this node's corrupt commits, if the result is provably the original.
 ///
-/// No peer may have a copy yet, and peers accept no records without their commit. Each commit holds
-/// the hash of its predecessor, so headers that are rebuilt from the records are used only if they
-/// lead to the hash in the next commit. Ed25519 is deterministic, so the signatures match too.
+/// Peers accept no records without their commit, and it may be that no peer has a copy yet. Each
+/// commit holds the hash of its predecessor, so headers that are rebuilt from the records are used
+/// only if they lead to the hash in the next commit. Ed25519 is deterministic, so the signatures
+/// match too.
 struct CommitResigning {
     private enum Phase {
         /// Waits for the commits on both sides of the lost ones.
@@ -107,11 +108,13 @@ struct CommitResigning {
         return []
     }
 
-    /// The lists of earlier writer generations that a log's lost first commit may have inherited.
+    /// Guesses the lineage in a log's lost first commit: the list of this node's earlier writer
+    /// generations that the log continued (`inherits`). A family is all logs of a node in a scope.
     private func candidateLineages(of log: LogName, in work: Workspace) -> [[Inheritance]] {
         let family = work.family(LogFamilyID(scope: log.scope, node: log.author.node))
         let generation = log.author.generation
-        // A later generation of the lineage repeats the list. Without one, the lineage looks open.
+        // A later generation that continued this log starts its own list with the lost one. If
+        // there is none, the lost list may be an open lineage, which no known log continues.
         let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
             .first { $0.contains { $0.generation == generation } }?.prefix {
                 $0.generation != generation
@@ -187,7 +190,7 @@ private struct Gap {
     init?(_ found: CommitGap) {
         guard let after = found.after, after.first > 1 else { return nil }
         let first = (found.before?.last ?? 0) + 1
-        // Bounded: the lesser is subtracted.
+        // Bounded: `first < after.first` is checked first, so the subtraction cannot underflow.
         guard first < after.first, after.first - first <= UInt64(CommitHeader.recordsMax) else {
             return nil
         }

@@ -3,11 +3,12 @@
 package import MeshCore
 internal import MeshReplication
 
-/// The ranges of neighbours' counter logs that this node has passed without seeing every record.
+/// The ranges of neighbours' counter logs in which this node may have missed superseded records.
 ///
-/// Each record is a cell that lists its author's recent increments, which reveals those that two
-/// servers applied. A relay may lack superseded cells, and the centre never sends them.
-/// Anti-entropy covers live records only, so only the author can close a gap.
+/// A counter record lists its author's recent increments. This node needs all those lists to notice
+/// when a client's retry made two servers apply the same increment. A relaying server may lack
+/// superseded records, the centre never sends them, and anti-entropy covers only live records. So
+/// only the author can close a gap.
 package struct HistoryGaps: Equatable, Sendable {
     package static let metadataKey: String = "history-gaps"
     static let logsMax: Int = 256
@@ -52,7 +53,7 @@ package struct HistoryGaps: Equatable, Sendable {
         Dictionary(gaps.map { ($0.log, ($0.after + 1)...$0.through) }) { first, _ in first }
     }
 
-    /// Notes a range that was passed. A log has one gap, which grows to cover all its ranges.
+    /// Adds a range that may be incomplete. A log has one gap, which grows to cover all its ranges.
     ///
     /// - Returns: Whether the oldest gap was given up to make room.
     mutating func open(_ log: LogName, after: UInt64, through: UInt64) -> Bool {
@@ -67,7 +68,7 @@ package struct HistoryGaps: Equatable, Sendable {
         return true
     }
 
-    /// Removes what a run from the author covers, if it begins no later than the gap.
+    /// Shrinks a gap by the consecutive commits that its author has sent, if they cover its start.
     ///
     /// - Returns: The sequence numbers that were removed.
     mutating func close(with run: CommitsMessage) -> ClosedRange<UInt64>? {

@@ -3,8 +3,9 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Distinguishes a plain restart from a start on a copied or restored database. Such a database may
-/// lack decrements of bounded counters, so the server could spend the same rights twice.
+/// Distinguishes a plain restart from a start on a copied or restored database. A server may
+/// subtract only its allotted amount from a bounded counter. A copy may lack the latest
+/// subtractions, so a server that trusted it could subtract that amount twice.
 package struct CopyIdentity: Sendable {
     /// A stored value for which `continues` is always false.
     package static let unconfirmed: [UInt8] = [0]
@@ -30,7 +31,7 @@ package struct CopyIdentity: Sendable {
 
     /// Whether this is the same database that the last process used.
     ///
-    /// - Parameter stored: The identity that it stored; nil after release 0.3.0 or earlier.
+    /// - Parameter stored: That process's `encoded` identity; nil if it ran 0.3.0 or earlier.
     package func continues(_ stored: [UInt8]?) -> Bool {
         guard let stored else { return !isNewOrRestored }
         let own: [UInt8] = encoded

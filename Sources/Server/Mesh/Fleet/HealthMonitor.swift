@@ -19,9 +19,9 @@ private final class HealthMonitorState: Sendable {
     fileprivate let queue = DispatchQueue(label: "mesh.health")
 }
 
-/// Supplies the health facts that depend on a disk. While it is stalled, they are the last known.
+/// Reads the health facts that are on disk. While the disk hangs, it supplies the last known facts.
 package struct HealthMonitor: Sendable {
-    /// The channels, and the history that tells progress from a stall.
+    /// The state of published files, and the history that shows whether a download has stalled.
     struct Content: Sendable {
         var overview: ContentOverview?
         var watch = ContentWatch()
@@ -108,13 +108,14 @@ package struct HealthMonitor: Sendable {
             try await read { store in
                 var facts: StoredFacts = try StoredFacts(store, after: last)
                 facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
-                // Corrupt notes must not hide the other facts.
+                // A corrupt record of the last backup must not hide the other facts.
                 facts.backup =
                     store.attempt("read the time of the last backup") { try backups.status() }
                     ?? last.backup
                 if facts.backup?.isOverdue != last.backup?.isOverdue {
                     engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))
                 }
+                // Stranded stock is the part of a bounded counter that an unavailable server holds.
                 store.attempt("look for stranded stock") {
                     try facts.stock.step(in: store, now: clock.now)
                 }

@@ -3,7 +3,8 @@
 internal import MeshAPI
 internal import MeshHealth
 
-/// The English text of a health issue. All such text is in this file.
+/// The English text of a health issue. All such text is in this file. The helpers `text` and `age`
+/// insert a parameter of the issue after a prefix, or nothing if the issue lacks that parameter.
 struct HealthText {
     private let issue: HealthIssue
 

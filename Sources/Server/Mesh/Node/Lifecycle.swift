@@ -6,7 +6,8 @@ internal import Synchronization
 final class Lifecycle: Sendable {
     /// How soon a new process has to replace this one.
     enum Urgency: Comparable {
-        /// The delay keeps a holder of an enrol key from restarting the whole mesh continuously.
+        /// For a new mesh secret that a peer sends. Without the delay, whoever may sign new secrets
+        /// (with an enrol key) could keep the whole mesh restarting.
         case afterMinimumUptime
         case now
     }
@@ -22,7 +23,7 @@ final class Lifecycle: Sendable {
 
     var failure: (any Error)? { firstFailure.withLock { $0 } }
 
-    /// This waits for a change of the identity files that is in progress.
+    /// Whether a restart is due. This blocks while `restart(_:after:)` is changing files.
     var needsRestart: Bool { restart.withLock { isDue($0) } }
 
     /// The event loop asks this at each tick, so it never waits for the disk.
@@ -37,7 +38,7 @@ final class Lifecycle: Sendable {
 
     func requestRestart() { restart.withLock { $0 = .now } }
 
-    /// Does nothing while the identity files are being changed, so the caller has to repeat it.
+    /// Does nothing while `restart(_:after:)` is changing files, so the caller has to repeat it.
     func requestRestartWithoutWaiting() { restart.withLockIfAvailable { $0 = .now } }
 
     /// Changes files that only a new process reads, one change at a time.

@@ -73,7 +73,7 @@ public struct QueryService: Sendable {
         let index: FieldIndex = queryEngine.index
         do {
             try index.prepare(for: query)
-            // A result that others share must include what was acknowledged before this call.
+            // Subscribers share results, so first index the writes acknowledged before this call.
             try index.catchUp()
             let subscriber = try LiveQueries.Subscriber(to: query, in: queryEngine.live)
             return LiveQuery(

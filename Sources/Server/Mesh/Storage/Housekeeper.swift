@@ -9,11 +9,11 @@ struct Housekeeper: Sendable {
     private static let interval: Duration = .seconds(10)
     /// At this rate, the scrub (a check for corruption) reads a gigabyte in an hour.
     private static let scrubBytesPerInterval: Int = 3_000_000
-    /// Each commit costs a signature check, and an idle server should stay idle. A million commits
-    /// of one record each take two days.
+    /// Limits the scrub's CPU time, because it checks a signature for each commit. At this rate, a
+    /// million commits of one record each take two days.
     private static let scrubTimePerInterval: Duration = .milliseconds(5)
     private static let pauseBetweenScrubs: Duration = .seconds(600)
-    /// Saving the cursor costs four syncs, and a crash only repeats that much of the scrub.
+    /// A save costs four disk syncs, so it is rare. A crash repeats the scrub since the last save.
     private static let cursorSaveInterval: Duration = .seconds(600)
 
     let store: StoreReader
@@ -70,7 +70,8 @@ struct Housekeeper: Sendable {
 }
 
 /// Drops the page cache in the first quiet interval after a busy period, and returns the freed
-/// memory to the system in the next. Reads free memory too, so that step recurs while it is quiet.
+/// memory to the system in the next. Reads do not count as busy but also leave freed memory behind,
+/// so the second step is repeated periodically while the server is quiet.
 private struct MemoryRelease {
     enum Step { case dropPageCache, returnToSystem }
 

@@ -3,8 +3,9 @@
 internal import Dispatch
 internal import Synchronization
 
-/// Lets readers skip the join with the `Overlay` while none can be in their snapshot. The overlay
-/// holds the newest values of frequently updated rows, but only during a long snapshot.
+/// Tells readers whether their queries must join the `Overlay`. The overlay holds the newest values
+/// of frequently updated rows, but exists only while a long-lived snapshot keeps PostgreSQL from
+/// removing old row versions. At other times, readers skip the join.
 final class OverlayGate: Sendable {
     private let isJoinRequired: Mutex<Bool> = Mutex(false)
     private let plainReaders: DispatchGroup = DispatchGroup()
@@ -18,12 +19,12 @@ final class OverlayGate: Sendable {
         return try body(mustJoin)
     }
 
-    /// Call before an overlay begins. It waits for the readers that would miss it.
+    /// Call before an overlay begins. It waits until the readers that skipped the join have ended.
     func requireJoin() {
         isJoinRequired.withLock { $0 = true }
         plainReaders.wait()
     }
 
-    /// Call once the merge has committed.
+    /// Call once the transaction that merges the overlay back into the tables has committed.
     func waiveJoin() { isJoinRequired.withLock { $0 = false } }
 }

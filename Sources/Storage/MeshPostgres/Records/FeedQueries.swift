@@ -5,8 +5,9 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Reads the change feed, which merges live records (`share IS NULL`) with notices that a key's
-/// record was removed. The column `arrival` holds the feed position of both.
+/// Reads the change feed, which merges live records with notices that a key's record was removed.
+/// The column `arrival` holds the feed position of both. Only a superseded record has values in
+/// `share` and in `gone`, which is the feed position at which it was superseded.
 struct FeedQueries {
     let session: Session
 

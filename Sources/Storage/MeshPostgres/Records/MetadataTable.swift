@@ -14,8 +14,9 @@ struct MetadataTable {
         ).map { $0.first?.bytes(0) }
     }
 
-    /// Names the cluster, its timeline and the table. A failover, a point-in-time recovery and a
-    /// restored dump each change one of them.
+    /// Identifies this copy of the database by the cluster's ID, its timeline (the first 8 digits
+    /// of a WAL file name) and the table's OID. A failover, a point-in-time recovery and a restored
+    /// dump each change one of them.
     static func copyDescription(in transaction: Transaction) throws -> String {
         try transaction.rows(
             """
@@ -26,7 +27,8 @@ struct MetadataTable {
     }
 
     /// Returns a hash per namespace that changes whenever an erasure of records completes there. It
-    /// covers the entries `erased/SCOPE`, which `Eraser.confirm` writes.
+    /// covers the entries `erased/SCOPE`, which `Eraser.confirm` writes. They all sort before
+    /// `erased0`, because `0` follows `/` in ASCII.
     static func erasures(in transaction: Transaction) throws -> ErasureMarks {
         let rows: [Row] = try transaction.rows(
             """

@@ -8,8 +8,9 @@ internal import MeshStore
 
 /// Stores the responses to requests with an idempotency key (`name`), to replay them to retries.
 ///
-/// This server's responses are numbered from 1 upwards. Those derived from neighbouring servers'
-/// records are numbered from -1 downwards, so that each kind evicts only its own oldest entries.
+/// In the table `answer`, this server's own responses are numbered from 1 upwards. Entries for
+/// requests that another server of the site handled, in case the client retries here, are numbered
+/// from -1 downwards. Each kind therefore evicts only its own oldest entries.
 struct ResponseTable {
     /// The last numbers that were assigned, as magnitudes.
     struct Counters {
@@ -78,7 +79,8 @@ struct ResponseTable {
         expire(from: before.neighbours, to: counters.neighbours, sign: -1)
     }
 
-    /// Deletes exactly the numbers that left the window, so as not to rescan dead index entries.
+    /// Evicts the entries that became too old when a counter rose from `old` to `new`. The range
+    /// has two bounds, so that PostgreSQL does not rescan the index entries of earlier evictions.
     private func expire(from old: Int, to new: Int, sign: Int) {
         let (first, last) = (
             old - StoreLimits.idempotencyKeys + 1, new - StoreLimits.idempotencyKeys

@@ -11,7 +11,8 @@ enum PointerMap {
     private static let lockPage = (1 << 30) / PageChecksum.pageByteCount + 1
     private static let entrySize = 5
 
-    /// The number of the map page that covers a page.
+    /// The number of the map page that covers a page. The first map page is page 2. Each is filled
+    /// with entries up to its checksum, and is followed by the pages that those entries describe.
     static func page(for number: Int) -> Int {
         let span = PageChecksum.offset / entrySize + 1
         let page = max(0, number - 2) / span * span + 2

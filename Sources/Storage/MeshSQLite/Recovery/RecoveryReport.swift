@@ -5,16 +5,19 @@ internal import MeshCore
 internal import MeshRules
 internal import MeshStore
 
-/// What one rebuild of the database saved and what it may have lost.
+/// What one rebuild of a corrupt database saved and what it may have lost. The rebuild is followed
+/// by a refill, in which peers resend the records that are missing.
 struct RecoveryReport: Codable, Equatable, Sendable {
     /// Sequence numbers without a record in this server's log of the writer generation `life`.
     struct LogGaps: Codable, Equatable {
         let life: UInt64
         var ranges: [ClosedRange<UInt64>]
-        /// The lowest frontier from which the log was sent to a peer since the rebuild.
+        /// Since the rebuild, peers were sent only records after this sequence number; nil if they
+        /// were sent none.
         var sentAfter: UInt64?
 
-        /// Drops the gaps that a peer with the same log must have received before the rebuild.
+        /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one: that peer
+        /// must have received the earlier part before the rebuild, so nothing in that part is lost.
         mutating func dropReplicated() {
             let replicated = sentAfter ?? .max
             ranges = ranges.filter { $0.upperBound > replicated }

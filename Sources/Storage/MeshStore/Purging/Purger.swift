@@ -8,9 +8,9 @@ internal import Synchronization
 
 /// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
 ///
-/// Central servers write purge lists, which name the records to remove, and every server sweeps the
-/// listed records. If lists are lost, site servers write claims that ask the centre to restore
-/// them.
+/// Central servers write purge lists, which name the records to remove, and every server deletes
+/// the listed records. If the lists are lost because their author is revoked, site servers write
+/// claims, which ask the centre to list those records again.
 package struct Purger: Sendable {
     /// How long the feed keeps the notice that a record was removed.
     private static let noticeLifetime = Duration.seconds(30 * 86_400)
@@ -42,10 +42,10 @@ package struct Purger: Sendable {
             || !store.purging.pending.withLock(\.isEmpty)
     }
 
-    /// Lists and sweeps the scopes that are due.
+    /// Purges the scopes that are due, and prunes the archive of `DiscardedRecords`.
     ///
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
-    /// - Throws: The first failure. The other scopes are still tried, and that one again later.
+    /// - Throws: The first failure. The other scopes still run, and a failed scope is retried.
     package mutating func run(_ evidence: PurgeEvidence, pause: @escaping () throws -> Void) throws
     {
         let now = store.milliseconds

@@ -8,12 +8,13 @@ internal import Synchronization
 
 /// Tracks whether the scopes that decide access are complete: tokens, revocations and policies.
 ///
-/// A new, restored or rebuilt database may lack some, and so accept a revoked token. This type
-/// collects evidence from anti-entropy, and `CatchUp` decides what follows from it.
+/// A database that is new, restored or rebuilt after corruption may lack records of these scopes,
+/// and so accept a revoked token. This type collects anti-entropy's evidence that a scope equals a
+/// peer's, and `CatchUp` decides whether the scope is then confirmed as complete.
 package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()
-        /// The last anti-entropy result of each unconfirmed scope, which new records may satisfy.
+        /// What a peer was last seen to hold of each unconfirmed scope, for `recheck` to compare.
         fileprivate var awaited: [Scope: ScopeAgreement] = [:]
     }
 

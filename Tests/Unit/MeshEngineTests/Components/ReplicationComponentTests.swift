@@ -40,6 +40,7 @@ import Testing
         #expect(broadcast.mode(of: message, from: nil, on: link, isLargeSite: true) == .lazy)
     }
 
+    /// A graft asks the peer to make a lazy link eager again.
     @Test(arguments: [false, true])
     mutating func `grafts unless an announced commit arrives in time`(arrives: Bool) throws {
         let link = f.link()
@@ -64,7 +65,7 @@ import Testing
             link.id, isTransferring: false, liveness: Liveness(now: f.now), now: f.now, &f.out)
     }
 
-    @Test mutating func `initiates where it dialled, and elsewhere asks the peer to`() {
+    @Test mutating func `starts a round if it dialled the link, or else asks the peer to`() {
         let (dialled, accepted) = (f.link(dialled: true), f.link())
         for link in f.links.sorted { rounds.add(link, now: f.now) }
         rounds.requestRoundsEverywhere()
@@ -73,7 +74,7 @@ import Testing
         #expect(f.messages(to: accepted) == [.syncPlease])
     }
 
-    @Test mutating func `takes no proof from a round that was invalidated`() {
+    @Test mutating func `does not treat an invalidated round as proof of being in sync`() {
         let link = f.link(dialled: true)
         var equal = SyncSession.Outcome()
         equal.isInSync = true
@@ -87,6 +88,7 @@ import Testing
         #expect(before == .inSync && after == .undecided)
     }
 
+    /// A turn is a request in a round. Only the end that dialled the link may send turns.
     @Test mutating func `refuses a turn from the responder`() {
         let link = f.link(dialled: true)
         rounds.add(link, now: f.now)
@@ -120,6 +122,7 @@ import Testing
             })
     }
 
+    /// A message is parked while the store lacks something that it needs, here a revocation.
     @Test mutating func `retry a parked message when its dependency arrives`() throws {
         let link = f.link()
         let message = try f.mesh.message(link.certificate)
@@ -137,6 +140,8 @@ import Testing
         #expect(f.effects().ingested.map(\.message.log) == [message.log])
     }
 
+    /// If an author signs two commits with the same sequence number, one of them loses. It is
+    /// offered to the author on every new link until the author has confirmed its receipt.
     @Test func `offer losing commits again only after an interrupted transfer`() {
         let link = f.link()
         var losers = ForkLosers(limits: EngineLimits(), tuning: f.tuning)
@@ -170,6 +175,8 @@ import Testing
         #expect(replicator.progress[absent.node]?.missedUnlinked == 1)
     }
 
+    /// Rights are the amount that a server may subtract from a bounded counter. With a limit of
+    /// one, a second request has no effect until the first is decided.
     @Test func `limit a peer's open requests for counter rights`() throws {
         var limits = EngineLimits()
         limits.rightsRequests = 1

@@ -2,8 +2,9 @@
 
 internal import MeshCore
 
-/// Estimates each scope's share of the bytes in flight. Credit names no scope, so it is attributed
-/// to the oldest messages. The credit window bounds the size.
+/// Estimates how many of a link's bytes in flight belong to each scope. The peer acknowledges bytes
+/// with flow-control credit, which names no scope, so the oldest messages are assumed to have
+/// arrived first. The flow-control window bounds the number of messages that are tracked.
 struct ScopeLoad {
     private var messages: ArraySlice<(scope: Scope, bytes: Int)> = []
     private var totals: [Scope: Int] = [:]

@@ -12,6 +12,7 @@ enum ErasureSchemas {
             ]))
 
     static let preview: Schema = {
+        // A log position, which extends an erasure to records whose writer's clock was ahead.
         let position: Schema = .object(required: [
             "node": .text("The writer."), "life": .text("Its writer generation."),
             "sequence": .count("A sequence number in its log."),
