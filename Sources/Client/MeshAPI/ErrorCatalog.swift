@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The status, title and meaning of every error code.
+///
+/// `remains` is the effect that the failed request may have had, and `again` says when to retry.
 enum ErrorCatalog {
     typealias Entry = ErrorCode.Entry
 

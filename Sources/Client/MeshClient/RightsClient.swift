@@ -2,14 +2,15 @@
 
 public import MeshAPI
 
-/// Shows and releases rights: the shares of a bounded counter that each server may subtract.
+/// Shows and releases rights. A bounded counter must not fall below zero, so its value is divided
+/// among a site's servers. A server's rights are the amount that it may subtract.
 public struct RightsClient: Sendable {
     private let node: NodeClient
 
     /// Uses the connection of a client.
     public init(_ node: NodeClient) { self.node = node }
 
-    /// The servers of the connected server's site, with their stranded rights.
+    /// The servers of the connected server's site, and the rights stranded at unreachable servers.
     public func site() async throws -> SiteRightsView { try await node.get("/v1/rights") }
 
     /// The same for any site that is online, if the connected server is central.
@@ -26,17 +27,17 @@ public struct RightsClient: Sendable {
             "/v1/rights/\(Path.escape(namespace))/\(Path.escape(key))\(query)")
     }
 
-    /// Lets the connected server sell with a floor although no peer has confirmed its counters.
+    /// Lets a restored or copied server use its rights although no peer has confirmed its counters.
     ///
-    /// Whatever was sold after its backup or copy was made can be sold again.
+    /// Whatever the connected server subtracted after the backup or copy can be subtracted again.
     public func resume() async throws -> SiteRightsView {
         let call = APICall(method: "POST", path: "/v1/rights-resumption")
         return try NodeClient.decode(try await node.connection.perform(call))
     }
 
-    /// Lets the site sell the share of a server that is switched off.
+    /// Lets the site use the rights of a server that is switched off.
     ///
-    /// Stock is sold twice if that server is running, or made sales that no neighbour has.
+    /// Rights are used twice if that server is running, or made subtractions that no neighbour has.
     public func release(_ server: String) async throws -> SiteRightsView {
         let call = APICall(method: "POST", path: "/v1/rights-releases/\(Path.escape(server))")
         return try NodeClient.decode(try await node.connection.perform(call))

@@ -90,6 +90,7 @@ public struct IPNetwork: Hashable, Sendable {
         guard parts.count == 2, let address = IPAddress(String(parts[0])),
             parts[1].utf8.allSatisfy({ (0x30...0x39).contains($0) }), let bits = Int(parts[1])
         else { return nil }
+        // The prefix length of an IPv4-mapped address includes the 96 bits of `::ffff:`.
         let isMapped: Bool = address.bytes.count == 4 && parts[0].contains(":") && bits >= 96
         self.init(address, bits: isMapped ? bits - 96 : bits)
     }

@@ -224,7 +224,7 @@ package struct DialPlan: Sendable {
     ///
     /// - Parameters:
     ///   - limit: the maximum number to return. The rest stay due.
-    ///   - bypassed: the servers whose seeds are dialled anyway, to reach another behind them.
+    ///   - bypassed: servers to avoid. Their seeds are still dialled, and may reach other servers.
     ///   - verdict: decides whether to dial the node last known at an address.
     package mutating func takeDue(
         now: Instant, linked: Set<NodeID>, bypassing bypassed: Set<NodeID> = [],
@@ -314,8 +314,8 @@ package struct DialPlan: Sendable {
         targets[address] = target
     }
 
-    /// A dial reached a server that is already linked. Repeats slow down, because every site
-    /// searches at once when the centre is overloaded.
+    /// Records that a dial reached a server that is already linked. Repeated dials slow down,
+    /// because an overloaded centre makes all sites look for another central server at once.
     package mutating func avoided(_ node: NodeID, at address: Address, now: Instant) {
         guard let repeats = targets[address]?.repeats else { return }
         linked(address, to: node, now: now)
@@ -342,11 +342,12 @@ package struct DialPlan: Sendable {
         target.lastFailure = failure
         let since = target.failingSince ?? now
         target.failingSince = since
-        // After a partition, the next dial may succeed with an older mesh secret.
+        // A network partition can leave two servers with different mesh secrets. The next dial
+        // tries an older secret and may succeed, so this failure is retried like an outage.
         let mayRecover: Bool = failure.cause == .wrongMesh && (target.hasWorked || followsOutage)
         let isDown: Bool = failure.cause.isNetworkFailure || mayRecover
         var backoff = backoff(of: target, failing: isDown ? now.since(since) : nil)
-        // A beacon can be replayed, so enforce the minimum. The factor offsets the jitter of -25 %.
+        // Beacons can be replayed, so wait `beaconBackoff` even with -25 % jitter: 1.34 × 0.75 > 1.
         if target.source == .beacon { backoff = max(backoff, tuning.beaconBackoff * 1.34) }
         target.nextDial = now.advanced(by: entropy.jittered(backoff, by: 0.25))
         targets[address] = target

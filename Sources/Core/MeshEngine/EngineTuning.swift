@@ -3,7 +3,8 @@
 /// Upper bounds on the engine's queues and tables. `EngineEvent` counts the overflows.
 package struct EngineLimits: Sendable {
     package var links = 2048
-    /// The losing commits of forks that are forwarded to peers, per author.
+    /// In a fork, an author signs two commits for one sequence number, and one of them loses. This
+    /// many losing commits per author are forwarded to peers.
     package var losersForwarded = 4096
     /// The logs whose replication can be paused at one time.
     package var logsPaused = 10_000
@@ -60,8 +61,8 @@ package struct EngineTuning: Sendable {
     package var handOverMax = Duration.seconds(15)
     /// The limit of the back-off while rounds make no progress.
     package var syncIntervalMax = Duration.seconds(600)
-    /// How often to look for records whose signature proof was lost to corruption. This repeats
-    /// because only their author may rewrite some of them.
+    /// How often to sign again the records whose signature proof was lost to corruption. This
+    /// repeats because records are skipped while a server of their site is unreachable.
     package var rewriteInterval = Duration.seconds(60)
     /// The number of rounds that may run back to back.
     package var roundsMax = 32

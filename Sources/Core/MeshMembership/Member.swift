@@ -41,7 +41,7 @@ package struct Member: Sendable {
     package internal(set) var state: State = .away
     /// When `state` last changed.
     package internal(set) var since: Instant
-    /// The last traffic on the link whose loss made it away.
+    /// If the member is away because a link was lost, the time of the last traffic on that link.
     var silentSince: Instant?
     /// Its last known address, without a port.
     package internal(set) var host: String?
@@ -52,9 +52,9 @@ package struct Member: Sendable {
     package internal(set) var isLinked: Bool = false
     /// For a member of another site, the linked peers and neighbours that report it as reachable.
     package internal(set) var vouchers: [NodeID] = []
-    /// For a member of another site, whether every source of evidence awaits a ping's response.
+    /// For a member of another site, whether a ping is unanswered on every known path to it.
     package internal(set) var isDoubtful: Bool = false
-    /// Whether its state is frozen, because it lost its name or was revoked.
+    /// Whether its state is frozen, because another node took its name or it was revoked.
     var isRetired: Bool = false
     var versionAtRetirement: Presence.Version = Presence.Version(incarnation: 0, counter: 0)
 

@@ -104,7 +104,7 @@ package struct Membership: Sendable {
     /// The member of this site, possibly this node, that carries its links to other sites.
     package var gateway: NodeID { election.winner(own: presence, table: table) }
 
-    /// Whether the gateway is a neighbour that claims an uplink and is not bypassed.
+    /// Whether the gateway is a neighbour that claims an uplink and was not demoted by `bypass`.
     package var hasOtherGateway: Bool {
         let gateway: NodeID = gateway
         return claimsUplink(gateway) && !election.isBypassed(gateway)
@@ -173,7 +173,7 @@ package struct Membership: Sendable {
         for subject in remote.removeReporter(node) { reviewRemote(subject, now: now) }
     }
 
-    /// Removes a revoked member that has shown a later ticket, so that it can be admitted again.
+    /// Removes a revoked member that has a newer enrolment ticket, so that it can be readmitted.
     package mutating func forgetRevoked(_ node: NodeID) {
         guard table[node]?.state == .revoked else { return }
         table.remove(node)
@@ -237,7 +237,7 @@ package struct Membership: Sendable {
         if let receives { keys.addReceiveKey(for: node, using: receives) }
     }
 
-    /// Records authenticated traffic from a member itself. It shows only one direction, so a
+    /// Records authenticated traffic from a member itself. That proves only that it can send, so a
     /// suspect that this node probes stays suspect until it responds.
     package mutating func recordTraffic(_ node: NodeID, now: Instant) {
         guard isProbedSuspect(node) else { return responded(node, now: now) }
@@ -252,7 +252,7 @@ package struct Membership: Sendable {
     }
 
     /// Records that a linked member of another site leaves a ping unanswered, or answers again.
-    /// The members that it reports are in doubt for as long.
+    /// While it is silent, its reports that other members are reachable are in doubt too.
     package mutating func setSilence(_ node: NodeID, isSilent: Bool, now: Instant) {
         guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
         else { return }
@@ -298,7 +298,7 @@ package struct Membership: Sendable {
         if table.move(sender, to: host), table[sender]?.isLinked == true {
             effects.append(.ping(sender))
         }
-        // A member that receives nothing still sends requests, so only a response brings it back.
+        // A member that cannot receive still sends requests, so only a response marks it alive.
         let isRequest: Bool = message.kind == .ping || message.kind == .pingRequest
         if isRequest, table[sender]?.state == .away {
             perform(detector.probe(sender, .recovery, peers: peers, now: now), now: now)
@@ -397,7 +397,7 @@ package struct Membership: Sendable {
             effects += Gossip.correction(about: member, for: sender, table: table)
             return reviewRemote(node, now: now)
         }
-        // Only the presence that is stored has been verified, not every one with its version.
+        // Skip verification only for the stored presence. A forgery could have the same version.
         guard presence == member.presence || presence.isAuthentic(in: identity.mesh) else {
             return counters.add(.presenceForged)
         }
@@ -441,7 +441,8 @@ package struct Membership: Sendable {
         let isFromSite: Bool = table.isSameSite(sender)
         guard isFromSite || remote.isFirstHand(member, table: table, isPartitioned: isPartitioned)
         else { return }
-        // Another site that delivers a neighbour's presence has yet to learn that it is alive.
+        // If another site delivers a neighbour's presence, send the presence back too. That tells
+        // the sender that this site reaches the neighbour.
         let isEchoed: Bool = table.isSameSite(member) && !isFromSite
         broadcast(.presence(presence, address: member.routable), except: isEchoed ? nil : sender)
     }
@@ -488,7 +489,7 @@ package struct Membership: Sendable {
             reviewRemote(vouch.subject, now: now)
         case .needsCertificates(let nodes):
             if !deferred.add(vouch, from: sender) { counters.add(.rumourOverLimit) }
-            // Their presences may be old news to everyone else, and would then never arrive.
+            // Ask now: only new presences are gossiped, so those of these nodes may never arrive.
             guard table[sender]?.isLinked == true else { return }
             effects += nodes.map { .wantCertificate($0, from: sender) }
         case .stale(let correction):

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// The indexed values of one record.
+/// The indexed values of one record. A `Cell` is the value of one field, as queries see it.
 package struct ExtractedFields: Sendable {
     /// One cell for each of `FieldExtractor.fields`.
     package var fields: [Cell]
@@ -89,7 +89,7 @@ package struct FieldExtractor: Sendable {
         } catch { return empty }
     }
 
-    /// Reads the value of a member. Each element of a list is read as if it were that value.
+    /// Reads a member's value. Each element of an array is indexed under the member's path.
     private func read(
         _ json: inout StrictJSON, _ node: Node, in context: Context,
         into found: inout ExtractedFields

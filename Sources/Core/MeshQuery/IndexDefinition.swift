@@ -45,7 +45,7 @@ package struct IndexDefinition: Hashable, Sendable {
         package var description: String { kind == .any ? "\(path)" : "\(path):\(kind)" }
     }
 
-    /// How text is split into tokens for full-text search.
+    /// How text is split into tokens for full-text search. The JSON member is named `parts`.
     package enum Tokenizer: String, Sendable {
         /// Words, matched by prefix. This suits languages that put spaces between words.
         case words
@@ -81,7 +81,7 @@ package struct IndexDefinition: Hashable, Sendable {
         return Array(text.utf8)
     }
 
-    /// The subset that version 0.1.0 can parse. That version ignores a definition with any more.
+    /// The subset that version 0.1.0 can parse. That version ignores any other definition.
     package var baseline: IndexDefinition {
         IndexDefinition(
             fields: fields.filter(\.path.isPlain).map { $0.kind == .boolean ? Field($0.path) : $0 },

@@ -31,7 +31,7 @@ struct ServerProcess {
         if let ticket = settings.joinTicket {
             try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
         }
-        // Check the format first, because identity files of an older one give no useful error.
+        // Check the database first, because identity files in an old format give no useful error.
         try settings.mesh.directory.checkDatabase()
         let claim = ServerClaim(
             directory: settings.mesh.dataDirectory, ports: Listener.all(in: settings).map(\.port))
@@ -116,7 +116,7 @@ struct ServerProcess {
     private static func reexecute(
         with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
     ) throws {
-        // From here on, SIGTERM or SIGINT ends this process or waits for the new one.
+        // From here on, SIGTERM or SIGINT ends this process or stays pending until after the exec.
         ShutdownSignals.exitImmediately()
         ShutdownSignals.block()
         guard !ShutdownSignals.wasReceived else { return }

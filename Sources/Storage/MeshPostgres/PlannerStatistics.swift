@@ -3,7 +3,7 @@
 /// Keeps keys and values out of PostgreSQL's planner statistics, where samples would survive the
 /// erasure of their records. It leaves the schema version alone, so that 0.2.0 can still run.
 enum PlannerStatistics {
-    /// `record.key` is last, because only its samples can take long to clear.
+    /// The columns that may hold keys or values. `record.key` can be slow to clear, so it is last.
     private static let columns: [(table: String, name: String)] = [
         ("record", "bytes"), ("loser", "bytes"), ("answer", "bytes"), ("mark", "value"),
         ("notice", "key"), ("record", "key"),
@@ -59,8 +59,8 @@ enum PlannerStatistics {
                 (SELECT attrelid, attnum FROM pg_attribute WHERE \(isColumn(name, of: table)))
                 """)
         } else {
-            // An owner can drop samples only by restating the type. That rewrites no row, but it
-            // locks the table and rebuilds a partial index on the column.
+            // A table's owner can drop samples only by restating the type. That rewrites no row,
+            // but it locks the table and rebuilds a partial index on the column.
             transaction.queue("SET LOCAL statement_timeout = '1s'")
             transaction.queue(
                 "ALTER TABLE holdfast.\(identifier: table) ALTER \(identifier: name) TYPE bytea")

@@ -8,7 +8,8 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Reads a schema 4 database. Whatever will be signed again is verified first.
+/// Reads a schema 4 database for migration. The migration signs records with new keys, so their
+/// original signatures are verified first. The table `batch` holds commits.
 struct LegacyDatabase {
     /// The primary key of a commit's row.
     struct CommitKey {

@@ -6,8 +6,8 @@ internal import MeshIdentity
 
 /// Creates a data directory, or closes an existing one to other users.
 ///
-/// A new volume or a directory from `mkdir` has mode 755, which a server refuses. Others keep the
-/// right to pass through, which a web server needs to reach published content.
+/// A new volume or a directory from `mkdir` has mode 755, which a server refuses. Other users keep
+/// the execute permission, which a web server needs to reach published content.
 package func makePrivate(_ path: String) throws {
     do {
         try FileManager.default.createDirectory(

@@ -35,7 +35,7 @@ import Testing
         #expect(throws: BridgeError.self) { try mapping("key: a, \(option)") }
     }
 
-    @Test func `a deletion needs only the fields of the address`() throws {
+    @Test func `a deletion needs only the fields that give the record's site and key`() throws {
         let rows = try mapping(#"key: '{json."a.b"}', site: '{json.shop.id}', filter: {on: true}"#)
         #expect(rows.addressFields == ["a.b", "shop"])
         #expect(rows.conditionFields == ["on"])
@@ -56,6 +56,8 @@ import Testing
             return try mapping("key: '{id}'").write(for: message, ownSource: "own")
         }
         let first = try write(from: "a", position: "5")
+        // `{id}` in the key stays the broker's message ID. The event's own `source` and `id` form
+        // `messageID`, which detects duplicates. An event from the bridge itself is skipped.
         #expect(first?.key == "5")
         #expect(try write(from: "a", position: "6")?.messageID == first?.messageID)
         #expect(try write(from: "b", position: "5")?.messageID != first?.messageID)

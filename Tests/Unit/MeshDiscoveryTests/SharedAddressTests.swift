@@ -6,7 +6,8 @@ import MeshTesting
 import Testing
 
 /// One server of a site holds a virtual IP address. If it fails, the others claim the address in
-/// order of node ID, 300 ms apart. A server that is not ready waits 3 s longer.
+/// order of node ID, 300 ms apart. A server that is not ready waits 3 s longer. The decision
+/// `.release` means that the server must not have the address now, whether or not it had it before.
 @Suite struct `The shared IP address of a site` {
     private let nodes: [NodeID] = [
         TestMesh.bytes(1, 0), TestMesh.bytes(2, 0), TestMesh.bytes(3, 0),

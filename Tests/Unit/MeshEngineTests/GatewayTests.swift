@@ -20,6 +20,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
             now += period
             #expect(holdDown.isOver(now: at(now)))
         }
+        // After 900 s without a failure, the period is 30 s again.
         holdDown.failed(now: at(now + 900))
         #expect(holdDown.isOver(now: at(now + 930)))
     }
@@ -40,6 +41,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(state(0) == .untried)
         #expect(state(3) == .untried)
         #expect(state(4) == .broken)
+        // The failure at second 4 bars the server from the gateway role for 30 s.
         #expect(!uplink.mayReclaim(now: at(33)))
         #expect(uplink.mayReclaim(now: at(34)))
         #expect(state(500, needsLink: false) == .broken)
@@ -56,6 +58,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
             #expect(state(second, hasLink: true) == .linked)
             uplink.ingestCompleted()
         }
+        // The last message has now waited for more than 15 s, which starts a hold-down of 30 s.
         #expect(state(16, hasLink: true) == .broken)
         for _ in 16..<100 { uplink.ingestCompleted() }
         #expect(state(45, hasLink: true) == .broken)
@@ -74,7 +77,9 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
 
 /// A demand is data that a server awaits through its site's gateway. If one stalls, the server
 /// tries its own link to the centre, and bypasses the gateway if that helps. The tests step a
-/// `GatewayMonitor` once a second, with `seen` as its input.
+/// `GatewayMonitor` once a second, with `seen` as its input. A demand for records stalls after more
+/// than 12 s without progress. The first step starts that timer, so the server dials in the 14th
+/// step.
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
     private static let orders = Demand.upload(
@@ -155,7 +160,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(events.isEmpty)
     }
 
-    @Test mutating func `still notices a new stall while it ignores a hopeless one`() {
+    @Test mutating func `notices a new stall while ignoring one that its own link did not cure`() {
         (seen.demands, seen.hasUplink) = ([Self.orders], true)
         run(60)
         #expect(!monitor.isInTrial)
@@ -186,6 +191,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
             #expect(run(1000) == 1000)
         }
         evidence = { .inSync($0) }
+        // The bypass ends in the 30th step, when the hold-down of 30 s is over.
         #expect(run(30) == 29)
     }
 
@@ -200,10 +206,12 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     @Test mutating func `ends a bypass if the download stalls on its own link too`() {
         stallAndBypass(Self.release)
         (seen.gateway, seen.demands) = (nil, [Self.release])
+        // The bypass lasts only for the hold-down, which ends in the 30th step.
         #expect(run(1000) == 29)
     }
 
     @Test mutating func `seldom searches among central servers that all fail`() {
+        // A search dials other central servers for 90 s. Only a few searches may happen in a day.
         seen = .init(demands: [Self.orders], hasUplink: true, hasOtherCentre: true)
         var seconds = 0
         run(86_400) { monitor, _ in seconds += monitor.isSearching ? 1 : 0 }

@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test(arguments: ["203.0.113.5:22", "192.168.8.1:7374", "a.example:7374", "[2001:db8::1]:7374"])
-    func `is not dialled if it is outside them or is a host name`(text: String) throws {
+    func `is not dialled if it is in no allowed network or is a host name`(text: String) throws {
         var harness = EngineHarness(own)
         _ = harness.step(.mayDial([try #require(IPNetwork("192.168.7.0/24"))]))
         #expect(dialled(&harness, try #require(Address(text))).isEmpty)

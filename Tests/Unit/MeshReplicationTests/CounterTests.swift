@@ -5,8 +5,13 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// A counter is the sum of per-node cells. Each cell lists the IDs of its 64 latest increments, so
-/// that a retry which two nodes applied counts once.
+/// A cell is a record of what one server has added to a counter, and the counter is the sum of all
+/// cells. Each cell lists the IDs of its 64 latest increments, so that a retry which two servers
+/// applied counts once.
+///
+/// A cell has an entry for each writer generation: a period in which the server appends to one log.
+/// In a fork, two copies of a server write in the same generation. The losing copy's cell is then
+/// rewritten in a new generation, so that its increments still count.
 @Suite struct `The cells of a counter` {
     /// A server with its cell, and the amounts that it has applied by increment ID.
     private struct Server {
@@ -23,6 +28,7 @@ import Testing
         var author: Author { Author(node: node, generation: generation) }
         var authored: [CounterCell.Authored] { cell.map { [.init(author, $0)] } ?? [] }
 
+        /// `add(7, 5)` adds 5 under the increment ID 7. `others` are the cells received from peers.
         mutating func add(
             _ id: UInt64, _ amount: Int64, beside others: [CounterCell.Authored] = []
         ) {
@@ -90,17 +96,18 @@ import Testing
         #expect(value([one, other]) == 10 + 64)
     }
 
-    @Test func `unlist the increments of the oldest generation first`() {
+    @Test func `drop the increment IDs of the oldest generation first`() {
         var one = Server(1)
         for id in 0..<63 { one.add(UInt64(id), 1) }
         one.generation = WriterGeneration(50)
         one.add(63, 1)
         one.generation = WriterGeneration(60)
         for id in 64..<70 { one.add(UInt64(id), 1) }
+        // Only 64 of the 70 IDs fit, so the first generation loses 6 of its 63.
         #expect(one.cell?.entries.map(\.recent.count) == [57, 1, 6])
     }
 
-    @Test func `are rewritten after losing a fork, even if an earlier state was`() throws {
+    @Test func `are rewritten after losing a fork unless all their increments are live`() throws {
         var first = Server(1)
         for id in 0..<98 { first.add(UInt64(id), 1) }
         var (other, lost) = (first, first)
@@ -109,6 +116,7 @@ import Testing
         let before = try #require(lost.cell)
         lost.add(2001, 1)
         let (winner, cell) = (try #require(other.cell), try #require(lost.cell))
+        // `before` lacks the increment 2001, so it cannot stand in for the losing cell.
         #expect(cell.rewritten(beside: [winner, before], in: WriterGeneration(7)) != nil)
         #expect(cell.rewritten(beside: [winner, before, cell], in: WriterGeneration(7)) == nil)
     }
@@ -166,6 +174,7 @@ import Testing
         next.generation = WriterGeneration(99)
         for id in 5..<9 { lost.add(UInt64(id), 10) }
         for id in 20..<23 { next.add(UInt64(id), 1) }
+        // Both cells include the first 5 × 10. `lost` adds 4 × 10, and `next` adds 3 × 1.
         #expect(value([lost, next]) == 93)
         let (one, other) = (try #require(lost.cell), try #require(next.cell))
         #expect(!one.includes(other) && !other.includes(one))
@@ -190,6 +199,7 @@ import Testing
                 live = live.filter { !cell.includes($0.cell) } + [.init(server.author, cell)]
             }
         }
+        // A cell holds 64 generations, so 500 starts need 8 cells. Each start subtracts 3.
         #expect(live.count == 8)
         #expect(CounterSum(live.map { ($0.author.node, $0.cell) }).value == -1500)
     }
@@ -203,6 +213,7 @@ import Testing
         // Both branches apply the same retried request.
         one.add(77, 1000)
         other.add(77, 1000)
+        // The common 5 × 10, the branches' 4 × 10 and 6 × 1, and the retried 1000 once.
         #expect(value([one, other]) == 1096)
         let (mine, theirs) = (try #require(one.cell), try #require(other.cell))
         #expect(!mine.includes(theirs) && !theirs.includes(mine))
@@ -221,7 +232,7 @@ import Testing
         #expect(theirs.rewritten(beside: [theirs], in: WriterGeneration(500)) == nil)
     }
 
-    @Test func `with equal content are ordered by dot, within one node only`() {
+    @Test func `with equal content are ordered by log position, within one node only`() {
         var one = Server(1)
         one.add(1, 1)
         let dots = [1, 2].map {

@@ -54,6 +54,8 @@ private let orders: Scope = Scope("orders@site/s1")!
         return store
     }
 
+    /// Runs retention as if `day` days had passed, and counts the records left in the archive.
+    /// Nothing may expire unless the clock is confirmed (`isTrusted`).
     private func count(at store: Store, onDay day: UInt64, isTrusted: Bool = true) throws -> Int {
         var clock: PurgeEvidence = PurgeEvidence()
         clock.now = store.reader.milliseconds + day * 86_400_000
@@ -69,6 +71,7 @@ private let orders: Scope = Scope("orders@site/s1")!
     )
         async throws
     {
+        // The log has 8 records, with gaps between their sequence numbers.
         let store: Store = try await discard([1...2, 256...258, 513...513, 90_000...90_001], kind)
         defer { store.close() }
         #expect(try store.text(orders, "k1") == nil)
@@ -98,6 +101,7 @@ private let orders: Scope = Scope("orders@site/s1")!
     func `records that do not fit in the archive are counted`() async throws {
         let store: Store = try await discard(
             (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
+        // 16 MiB would hold 256 values of 64 KiB, but each record has some overhead.
         #expect(try DiscardedRecords(store.reader).all(in: "orders").count == 255)
         #expect(try DiscardedRecords(store.reader).directory().overflow == 5)
     }

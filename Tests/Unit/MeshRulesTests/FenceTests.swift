@@ -12,7 +12,8 @@ import Testing
 /// A client may have sent a refused request to another server too. So a refusal is final only once
 /// all servers have *fenced* the request: promised never to apply it. The fixture has two servers.
 @Suite struct `A refused request` {
-    /// Takes one from a counter, and creates a key in another namespace.
+    /// A request with two parts: it subtracts 1 from a counter that must not fall below zero
+    /// (`hasFloor`), and creates a key in another namespace.
     private func sale() throws -> WriteRequest {
         let key = try RecordKey("a")
         let ticket = Write(.patch(Array(#"{"seat":1}"#.utf8)), key, condition: .holdsNone)
@@ -32,6 +33,7 @@ import Testing
     @Test(arguments: StoreKind.allCases)
     func `is either applied or fenced at each server`(kind: StoreKind) async throws {
         let site = try await MergeSite(kind)
+        // Each server adds 5, so either could apply the sale. The strings are idempotency keys.
         _ = try await site.one.add("a", 5, "in one")
         _ = try await site.other.add("a", 5, "in other")
         let receipts: [Receipt] = try await site.one.writer.write(sale())
@@ -53,6 +55,7 @@ import Testing
         let rival = Write(.patch(Array(#"{"seat":2}"#.utf8)), try RecordKey("a"))
         _ = try await site.other.writer.write(WriteRequest(scope: cards, writes: [rival]))
         try site.other.reader.certificates.add(site.one.reader.identity.certificate)
+        // Replicate only one part of the sale: either the subtraction or the new key.
         let part = StreamRequest.tail(isCounter ? stock : cards, site.one.reader.author, after: 0)
         for message in try site.one.reader.streams.next(part).messages {
             _ = try await site.other.receive(message)

@@ -79,6 +79,8 @@ import Testing
     @Test func `leaves a commit that it mistook for a duplicate for the writer to verify`() throws {
         let forged: [Commit] = try chain(of: 1, forging: 1)
         let results: [Result] = ingest([forged, forged, try chain(of: 1)])
+        // All three commits have the sequence number 1, so the queue checks only the first. The
+        // writer must then reject the second forgery and store the genuine commit.
         #expect(results.map { $0.ticket.received.verifiedCount } == [1, 0, 0])
         #expect(results.map { $0.outcome.stored } == [0, 0, 1])
     }

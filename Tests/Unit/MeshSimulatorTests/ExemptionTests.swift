@@ -27,7 +27,7 @@ import Testing
         oracle.check([cell: values], reads: { _ in true }) == nil
     }
 
-    @Test mutating func `omit a write that another disk still holds`() {
+    @Test mutating func `do not cover a write that another disk still holds`() {
         let id = put(on: 0)
         oracle.observe(cell, shows: [id], on: 1)
         oracle.recordLoss(0)
@@ -70,6 +70,7 @@ import Testing
         let old = put(on: 0)
         oracle.recordRetry(old, saw: [], on: 1, site: [0, 1])
         let new = put(on: 2, over: [old])
+        // The retry may have made a second copy of `old`, which the other site had not seen.
         #expect(oracle.exemptions == [.retry: 1] && accepts([old, new]))
     }
 

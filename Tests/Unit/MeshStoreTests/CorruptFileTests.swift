@@ -41,6 +41,8 @@ private let policies: [String: NamespacePolicy] = ["menu": .menu]
     }
 
     /// Flips bits in the file, reopens and scrubs it, and expects a sync to restore every record.
+    ///
+    /// - Parameter bit: the mask of the bits to flip. The mask 3 flips two adjacent bits.
     private func expectRepair(_ offset: Int, bit: UInt8) async throws {
         var corrupt = intact
         corrupt[offset] ^= bit

@@ -28,13 +28,15 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test(arguments: [1, 2])
-    func `does not cost a server the records of its own lost commit`(sequence: UInt64) async throws
+    func `keeps a server's own records when their commit row is lost`(sequence: UInt64) async throws
     {
         let identity = mesh.identity("till")
         var server = try await syncedStore(identity)
         try await server.put(prices, "a", "only here")
         try await server.put(prices, "b", "only here")
-        // Lose one commit's row, and resume in the same log. A clone then signs rival commits.
+        // Delete one commit's row (the table `batch` holds commits). Reopening with `memory` makes
+        // the server continue the same log, as a resumed virtual machine would. A clone with the
+        // same key then signs rival commits for the lost sequence number.
         let memory = server.memory
         server.close()
         try mesh.corrupt(
@@ -94,6 +96,7 @@ private let prices = Scope("prices@site/s1")!
         stores[0] = try mesh.store(identities[0])
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         #expect(try stores[0].root(of: prices) == stores[1].root(of: prices))
+        // Each store now has the other's records. "v" is the default value of a test record.
         #expect(try stores[0].values(prices, "n") == ["v"])
         #expect(try stores[1].values(prices, "k") == ["newer"])
     }

@@ -112,8 +112,10 @@ struct MenuServer {
         defer { server.store.close() }
         try await server.write(.put, 0...4)
         try await server.write(.delete, [0, 1, 3, 4])
-        // The value of key 2, and the tombstones of keys 0 and 4.
+        // The puts have the sequence numbers 1 to 5, and the deletions 6 to 9. So this removes the
+        // value of key 2, and the tombstones of keys 0 and 4.
         try server.remove([3, 6, 9])
+        // The CHECK constraint fails the restart unless the only run is from key 1 to key 3.
         try server.restart(
             after: """
                 CREATE TEMP TABLE runs(list TEXT NOT NULL CHECK(list = 'k10001-k10003'));
@@ -122,7 +124,7 @@ struct MenuServer {
         #expect(try server.loadedCount() == 0)
     }
 
-    @Test func `runs are refilled after another release has written`() async throws {
+    @Test func `runs are rebuilt after an older release has written`() async throws {
         var server = try await MenuServer()
         defer { server.store.close() }
         try await server.write(.put, 0..<9)
@@ -137,6 +139,7 @@ struct MenuServer {
                 DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old;
                 REPLACE INTO meta SELECT * FROM progress
                 """)
+        // The stale runs are ignored, so a list loads all 9 keys until maintenance rebuilds them.
         #expect(try server.listed() == ["k10004"] && server.loadedCount() == 9)
         try server.storage.maintain(isIdle: true)
         #expect(try server.listed() == ["k10004"] && server.loadedCount() == 1)

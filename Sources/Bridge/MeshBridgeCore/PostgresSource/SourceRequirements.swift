@@ -12,7 +12,7 @@ package struct SourceRequirements {
     /// The statement that adds the table to the publication, or nil if it is there already.
     package private(set) var setup: String?
 
-    /// - Throws: `UnmetRequirements`, unless the table or a column does not even exist.
+    /// - Throws: `UnmetRequirements`, or `BridgeError` if the settings do not fit the table.
     package init(_ catalog: SourceCatalog, settings: PostgresSourceSettings, mapping: Mapping)
         throws
     {
@@ -25,7 +25,7 @@ package struct SourceRequirements {
         checkServer()
         checkPrivileges()
         checkKeys(mapping)
-        // This comes last, because publishing a table without a replica identity fails its updates.
+        // This fix comes last: UPDATE fails on a published table that lacks a replica identity.
         checkPublication()
         guard problems.isEmpty else { throw UnmetRequirements(problems: problems) }
     }

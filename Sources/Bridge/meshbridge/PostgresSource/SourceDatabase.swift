@@ -3,7 +3,8 @@
 import FoundationEssentials
 import MeshBridgeCore
 
-/// A source's ordinary connection, which holds its lock and reads the catalog.
+/// A PostgreSQL source's SQL connection, as opposed to its replication connection. It reads the
+/// catalog, and holds the advisory lock that keeps other bridges on standby.
 final class SourceDatabase {
     struct CurrentRow {
         let values: [ColumnValue]

@@ -2,7 +2,7 @@
 
 import Synchronization
 
-/// A source whose `open` takes a lock but no messages, so that reopening causes no redelivery.
+/// A source that can be reopened to regain its lock without making the broker redeliver messages.
 protocol RelockingSource: Source {}
 
 /// Sends keep-alives on an open source while its messages are being stored, and tracks whether it

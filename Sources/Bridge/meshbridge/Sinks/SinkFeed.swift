@@ -15,7 +15,8 @@ final class SinkFeed: Sendable {
     private let mesh: MeshSession
     private let monitor: Monitor
     /// The server's refusal to send erasures. It is kept until the plain request connects. Every
-    /// failure switches servers, so alternating requests could keep missing the only live one.
+    /// failure switches servers. If the two kinds of request alternated too, the plain request
+    /// could always go to a server that is down.
     private let refusal = Mutex<Problem?>(nil)
 
     init(mesh: MeshSession, monitor: Monitor) {
@@ -66,6 +67,6 @@ final class SinkFeed: Sendable {
 }
 
 extension Problem {
-    /// An old server responds 400 to a request for erasures, and a token for a prefix gets 403.
+    /// A request for erasures gets 400 from an old server, or 403 if the token has a key prefix.
     var mayRefuseErasures: Bool { status == 400 || status == 403 }
 }

@@ -32,7 +32,7 @@ struct PartitionPlanner {
     private let view: PartitionsView
     private let seeds: [String]
 
-    /// - Throws: if a server could not read the certificate of a shard.
+    /// - Throws: if any server may be too old to parse the certificate of a shard.
     init(_ client: NodeClient, seeds: [String]) async throws {
         var client = client
         // The server warns of unknown sites, but a new shard's name is meant to be unknown.
@@ -73,7 +73,7 @@ struct PartitionPlanner {
     }
 
     func requireNoSplit(of partition: PartitionView, _ range: SiteRange) throws {
-        // Other unsharded central sites overlap too, but have no address.
+        // An overlap means a split, except with an unsharded central site, which has no addresses.
         let others = view.partitions.filter {
             $0.partition != partition.partition && !$0.addresses.isEmpty
                 && SiteRange($0.range)?.slots.overlaps(range.slots) == true
@@ -92,7 +92,8 @@ struct PartitionPlanner {
             problem
             as Problem where problem.code == ErrorCode.partitionUnavailable.rawValue
         {
-            // Skip the check while a range has no shard, or that range could never get one.
+            // The lookup can fail because a range of sites has no shard. Ignore the failure then,
+            // because it would prevent adding the missing shard.
             if view.uncovered.isEmpty { throw problem }
         }
         if isUsed { throw Failure("'\(site)' is or was the name of a site; choose a new name") }

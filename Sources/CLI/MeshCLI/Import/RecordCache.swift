@@ -3,7 +3,7 @@
 import MeshBasics
 import MeshTable
 
-/// Keeps parsed rows in a temporary file, which is much faster to read than a table.
+/// Keeps parsed rows in a temporary file, which is much faster than parsing the input again.
 final class RecordCache: RecordReader {
     private struct Prefix: BitwiseCopyable {
         let line: Int

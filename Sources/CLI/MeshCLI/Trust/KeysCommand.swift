@@ -172,8 +172,8 @@ extension NodeClient {
 
     /// Polls a restarting server until it uses what it has accepted.
     ///
-    /// A standby may take over during the restart. This host then becomes the standby and opens
-    /// no port, so the copy in their database has to serve as the confirmation.
+    /// A standby may take over during the restart. This host then becomes the standby and opens no
+    /// port, so it must suffice that the change is in the shared database (`reachesStandby`).
     private func wait(
         _ done: String, seconds: Int, reachesStandby: Bool, _ isApplied: (RootView) -> Bool
     ) async throws {

@@ -160,7 +160,7 @@ struct TLSAuthority {
         return try folder.readSecret("tls.key")
     }
 
-    /// Encrypts a key that an earlier version left in plain text, or warns if it has no passphrase.
+    /// Encrypts a plain `tls.key` from an earlier version, or warns if no passphrase is at hand.
     private static func encryptPlainKey(in folder: KeyDirectory) throws {
         guard !PassphraseBox.isEncrypted(try folder.read("tls.key")),
             let other = try folder.encryptedKeyName()

@@ -127,8 +127,9 @@ struct RowClassifier {
         return units.contains(where: name.matches) || NumberText.currencies.contains(name.string)
     }
 
-    /// A total is certain if its numbers add up, or if it is labelled and cannot be a record.
-    /// A label and gaps suffice in the last row, whose sums may be rounded or cover other rows.
+    /// A total is certain if its numbers add up, or if it is labelled and cannot be a record. In
+    /// the last row, a label such as "Total" and some empty cells suffice, because the sums there
+    /// may be rounded or cover other rows.
     private func totalConfidence(_ row: Row, first: Int) -> Confidence? {
         let label = row[first].prefix { $0 != UInt8(ascii: ":") }.trimmed
         let isRecord = canBeRecord(row)

@@ -5,7 +5,9 @@ internal import MeshCore
 /// Decides which releases (versions) of a content channel stay on disk, and which may be evicted.
 ///
 /// A `Digest` is the manifest hash of a release's files. A release's rollback is the version that
-/// an operator can return to; the fallback is the one that is served if the health check fails.
+/// an operator can return to; the fallback is the one that is served if the health check (`probe`)
+/// fails, which marks the release as refused. A rollout has stages, which a coordinator server
+/// opens. A release is open to a server once that server may download and activate it.
 struct ChannelRetention {
     let catalog: ReleaseCatalog
     let server: RolloutMember

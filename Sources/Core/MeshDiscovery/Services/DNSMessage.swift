@@ -49,6 +49,7 @@ package enum DNSData: Hashable, Sendable {
     fileprivate var encoded: [UInt8] {
         switch self {
         case .pointer(let name): return name.encoded
+        // The four zero bytes are the SRV record's priority and weight.
         case .service(let host, let port): return [0, 0, 0, 0] + port.bytes + host.encoded
         case .texts(let texts):
             return texts.flatMap { [UInt8(clamping: $0.utf8.count)] + Array($0.utf8.prefix(255)) }
@@ -105,6 +106,7 @@ package struct DNSQuery: Sendable {
     /// Returns nil if the message is malformed or is not a standard query.
     package init?(decoding bytes: [UInt8]) {
         var reader = DNSReader(bytes: bytes)
+        // The mask 0xf800 selects the QR bit and the opcode, which are zero in a standard query.
         guard let id = reader.u16(), let flags = reader.u16(), flags & 0xf800 == 0,
             let questionCount = reader.u16(), let answerCount = reader.u16(), reader.skip(4)
         else { return nil }

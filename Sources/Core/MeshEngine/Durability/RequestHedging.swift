@@ -5,8 +5,8 @@ internal import MeshReplication
 
 /// Chooses the neighbours that are asked for an acknowledgement first.
 ///
-/// Each one that is asked signs a response, so only as many are asked as the level needs: those
-/// that answered the last write. The others are asked if the write still waits after `delay`.
+/// Each acknowledgement costs a signature. So a write that needs K copies in the site first asks
+/// the neighbours that confirmed the last write, and asks the rest if it still waits after `delay`.
 struct RequestHedging {
     /// A request that some neighbours have not been sent yet.
     struct Hedge {
@@ -17,12 +17,12 @@ struct RequestHedging {
     }
 
     static let delay: Duration = .milliseconds(20)
-    /// A write with less time than this cannot afford the delay.
+    /// A write whose timeout is shorter than this cannot afford the delay.
     static let waitMin: Duration = .milliseconds(200)
-    /// One request in so many goes to all neighbours, so that a quicker one is noticed.
+    /// Every 32nd request goes to all neighbours at once, so that a quicker neighbour is noticed.
     static let raceInterval: Int = 32
 
-    /// The servers that held the last write when it reached its level in the site.
+    /// The servers that held the last write when it had enough copies in the site.
     var quickest: [NodeID] = []
     private var hedges: [Hedge] = []
     private var requestCount: Int = 0

@@ -22,7 +22,8 @@ package enum CentreReach: Hashable, Sendable {
         }
     }
 
-    /// Whether an unreachable seed address is a fault. It is not at a sole centre that has links.
+    /// Whether an unreachable seed address is a fault. That is so if no route to the centre exists,
+    /// unless this server is the only central server and has links.
     package func needsSeed(isCentral: Bool, isLinked: Bool) -> Bool {
         !hasPath && !(self == .unknown && isCentral && isLinked)
     }

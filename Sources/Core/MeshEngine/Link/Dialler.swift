@@ -7,6 +7,9 @@ internal import MeshReplication
 internal import MeshTrust
 
 /// Chooses the addresses to dial, from seeds, beacons, gossip and earlier links.
+///
+/// A seed is a configured address, usually of the centre. An operator can announce new seeds to the
+/// whole fleet, and each server reports in a `FleetReceipt` that it has applied the change.
 struct Dialler {
     /// Limits which servers of other sites are dialled.
     struct WANPolicy {
@@ -14,7 +17,7 @@ struct Dialler {
         var reliesOnGateway: Bool = false
         /// Whether the uplink has stalled, so that further central servers are tried.
         var isSearching: Bool = false
-        /// The central servers to get away from. Their seed address may also lead to another one.
+        /// Central servers to avoid. Their seeds are still dialled, and may reach other servers.
         var bypassed: Set<NodeID> = []
         var isAllowed: (Member) -> Bool = { _ in true }
     }
@@ -85,7 +88,7 @@ struct Dialler {
         }
     }
 
-    /// Closes one link of a large site that the overlay rings do not need. The lower node does it.
+    /// In a large site, closes one link that the overlay does not need, if the peer's ID is higher.
     func closeSurplusLink(
         links: LinkTable, membership: Membership, isBusy: (LinkID) -> Bool, now: Instant,
         _ out: inout Output
@@ -174,7 +177,7 @@ struct Dialler {
     /// Schedules the peer's recent beacon addresses.
     ///
     /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
-    ///   that met the other one first closes every link at once, so this backs off.
+    ///   that met that server first closes our links at once, so a short link is a failed dial.
     mutating func linkDown(_ link: Link, isTicketShared: Bool, now: Instant) {
         for beacon in beaconHistories[link.id]?.entries ?? []
         where now.since(beacon.at) < tuning.beaconAgeMax {
@@ -271,7 +274,7 @@ struct Dialler {
         for centre in centres where centre.node != own.node {
             for address in centre.ticket.partition?.addresses ?? [] {
                 plan.add(centre.node, at: address, source: .remembered, now: now)
-                // A replacement has the address of a former member.
+                // The address may be known as that of a former member, which `centre` has replaced.
                 plan.recordNode(centre.node, at: address)
             }
         }

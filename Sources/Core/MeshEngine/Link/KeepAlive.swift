@@ -49,6 +49,7 @@ struct KeepAlive {
             now: now)
     }
 
+    /// Notes that the peer pays for traffic (is metered). Only a multiplexed link supports that.
     mutating func meter(_ link: Link) { states[link.id]?.liveness.isMetered = link.isMultiplexed }
 
     mutating func receivedMessage(on id: LinkID, now: Instant) {

@@ -7,7 +7,7 @@ internal import MeshTrust
 struct LinkIndex {
     /// By the peer's own site and by each site that it may read.
     private var bySite: [String: Set<LinkID>] = [:]
-    /// Links to central servers, and to others that may read unnamed sites.
+    /// Links to central servers, and to peers whose read grants are not limited to listed sites.
     private var fleetWide: Set<LinkID> = []
     /// A node has one link: a second replaces the first or is refused.
     private var byNode: [NodeID: LinkID] = [:]
@@ -29,7 +29,7 @@ struct LinkIndex {
 
     func link(to node: NodeID) -> LinkID? { byNode[node] }
 
-    /// Includes every link that may carry a site's records or reports. Ascending.
+    /// A sorted list that includes every link that may carry a site's records or reports.
     func links(concerning site: String) -> [LinkID] {
         var ids = Array(fleetWide)
         if let own = bySite[site] { ids += own }

@@ -8,7 +8,7 @@ internal import MeshTrust
 
 /// Deposits this server's storage encryption key with peers, and holds theirs.
 ///
-/// The article `SealedRecords` has the rules, and `KeySearch` is the locked server's end.
+/// The article `SealedRecords` has the rules. A locked server fetches its key with `KeySearch`.
 struct KeyEscrow {
     private var keys: EscrowState = EscrowState()
     private var usage: [LinkID: (deposits: Int, lookups: Int)] = [:]
@@ -45,7 +45,7 @@ struct KeyEscrow {
         out.request(.escrowKey(link.id, link.node, key))
     }
 
-    /// Takes a peer's receipt for this server's key, and has the peer's address stored.
+    /// Handles a peer's confirmation that it holds this server's key, and saves the peer's address.
     mutating func receive(
         receipt keyID: Digest, on link: Link, membership: Membership, _ out: inout Output
     ) {

@@ -5,10 +5,10 @@ enum PatternClassItem {
     case single(UInt32)
     case set(String)
 
-    /// ECMA-262's `.`. RE2's excludes only the line feed.
+    /// What `.` matches in ECMA-262 (JavaScript). In RE2, `.` excludes only the line feed.
     static let anyButLineEnd = #"[^\n\r\x{2028}\x{2029}]"#
 
-    /// ECMA-262's `\s`, in ascending order. RE2's is limited to ASCII.
+    /// What `\s` matches in ECMA-262, in ascending order. In RE2, `\s` is limited to ASCII.
     private static let spaces: [ClosedRange<UInt32>] = [
         0x09...0x0d, 0x20...0x20, 0xa0...0xa0, 0x1680...0x1680, 0x2000...0x200a, 0x2028...0x2029,
         0x202f...0x202f, 0x205f...0x205f, 0x3000...0x3000, 0xfeff...0xfeff,
@@ -106,7 +106,7 @@ enum PatternClassItem {
         }
         let prefix = ["General_Category=", "gc=", "Script=", "sc="].first { text.hasPrefix($0) }
         let name = text.dropFirst(prefix?.count ?? 0)
-        // RE2's C leaves out unassigned code points, and ECMA-262's includes them.
+        // The category C (Other) includes unassigned code points in ECMA-262, but not in RE2.
         guard name != "C", name.allSatisfy({ $0.isASCII && ($0.isLetter || $0 == "_") }) else {
             throw QueryError("the Unicode property '\(text)' is not supported")
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Where and why a value fails a subschema. Most mismatches are of alternatives and are never
-/// shown, so the text is built on demand.
+/// Where and why a value fails a subschema. The text is built on demand, because most mismatches
+/// come from trying alternatives, such as those of `anyOf`, and are never shown.
 struct SchemaMismatch {
     enum Step {
         case member(SchemaValue.Text)
@@ -47,8 +47,8 @@ struct SchemaMismatch {
         return other.rank > rank ? other : self
     }
 
-    /// A wrong type, or a wrong constant such as a union's tag, suggests that another alternative
-    /// was meant. Otherwise the deeper mismatch is of the closer alternative.
+    /// Deeper mismatches rank higher, and so are reported. At equal depth, a wrong outermost type
+    /// or a wrong constant ranks lower: it suggests that another alternative was meant.
     private var rank: (Int, Int) {
         switch reason {
         case .type where path.isEmpty: (0, 0)

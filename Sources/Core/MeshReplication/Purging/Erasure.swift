@@ -59,7 +59,8 @@ package struct Erasure: Hashable, Sendable {
     /// Versions with timestamps up to this time, in milliseconds since 1970, are erased.
     package let before: UInt64
     package let targets: [Target]
-    /// Versions up to these dots are erased whatever their timestamps, since a clock may be ahead.
+    /// A sequence number for each author. Versions up to that number are erased whatever their
+    /// timestamps, since the author's clock may be ahead.
     package let cutoffs: Context
     /// The signed bytes.
     package let body: [UInt8]
@@ -108,7 +109,7 @@ package struct Erasure: Hashable, Sendable {
             "erasure", .erasure, by: .enrol, root: root, unknown: .unknownEnrolKey)
     }
 
-    /// Decodes an erasure that admission has verified.
+    /// Decodes an erasure without checking its signature, which must have been verified before.
     package init(verified bytes: [UInt8]) throws(WireError) {
         let envelope = try Self.envelope(bytes)
         (body, signer, encoded) = (envelope.body, envelope.key, bytes)
@@ -117,6 +118,7 @@ package struct Erasure: Hashable, Sendable {
         scope = try reader.scope()
         guard !scope.isBuiltIn else { throw .invalid("scope") }
         before = try reader.u64()
+        // The time must fit a `HybridTime`, which shifts it left by 16 bits, with a bit to spare.
         guard before < UInt64.max >> 17 else { throw .invalid("time") }
         var targets: [Target] = []
         for _ in 0..<(try reader.count("targets", limit: Self.targetsMax)) {

@@ -7,12 +7,13 @@ internal import MeshCore
 ///
 /// Nearly every generation has one summary, which is stored inline. A hostile node may sign many.
 struct SummaryListing: Hashable, Sendable {
+    /// An entry in a summary's list. Each summary is identified by a generation number of its own.
     struct Position: Hashable {
         let summary: WriterGeneration
         let index: Int
     }
 
-    /// The position in the lowest summary, so that equal listings are stored alike.
+    /// The position in the lowest-numbered summary, so that equality ignores insertion order.
     private var first: Position?
     private var others: [WriterGeneration: Int] = [:]
     /// The highest sequence number that any summary lists for the generation.

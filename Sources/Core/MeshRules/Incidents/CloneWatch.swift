@@ -5,7 +5,8 @@ package import MeshCore
 /// Detects a clone, which is a second process with this server's key, by its discovery beacons or
 /// because the two keep superseding each other's liveness announcements.
 ///
-/// A server that restarts with a slow clock supersedes its predecessor too, but only a few times.
+/// A restart with a slow clock also causes a few such sightings, so a clone is reported only after
+/// `threshold` of them within `window`.
 package struct CloneWatch: Sendable {
     private static let threshold: Int = 6
     private static let window: Duration = .seconds(600)

@@ -4,7 +4,8 @@ internal import MeshContent
 package import MeshCore
 internal import MeshReplication
 
-/// Wraps a copy of a `PermanentRecord`, such as a policy, in a record of a site's `_status` scope.
+/// Stores a copy of a `PermanentRecord` in a site's `_status` scope. A permanent record, such as a
+/// policy, must stay in force even if the log that carried it is revoked or lost.
 ///
 /// Both the site and the centre may write that scope, and every release replicates it.
 package enum CopyCodec {
@@ -22,7 +23,7 @@ package enum CopyCodec {
     /// The prefix of the copies' keys; nil if the scope holds no copies.
     package static func keyPrefix(in scope: Scope) -> [UInt8]? { isStatus(scope) ? prefix : nil }
 
-    /// All copies of a record have the same key, regardless of their endorser.
+    /// All copies of a record have the same key, whichever server has signed (endorsed) the copy.
     package static func write(of copy: RecordCopy) throws(KeyError) -> Write {
         let id: String = Hex.encode(copy.record.id.array.prefix(16))
         let key = try RecordKey(validating: prefix + id.utf8)

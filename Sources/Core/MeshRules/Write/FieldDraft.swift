@@ -10,13 +10,13 @@ internal import MeshReplication
 struct FieldDraft {
     /// The JSON value of each field, by name.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
-    /// The fields that have siblings.
+    /// The fields that have concurrent versions (siblings).
     private var conflicting: Set<[UInt8]> = []
-    /// For each part with live versions, an upper bound of the dots in its next version vector.
+    /// For each part with live versions, the most entries that its next version vector can have.
     private var contextSizes: [[UInt8]: Int] = [:]
     /// Whether a marker keeps the object in existence even without fields.
     private var hasMarker = false
-    /// Nil if the object is permanent.
+    /// The object's time to live; nil if the object is permanent.
     private var lifetime: Lifetime?
     /// Whether any value has a lifetime, even if a concurrent write made the object permanent.
     private var hasLifetimes = false
@@ -58,8 +58,8 @@ struct FieldDraft {
         max(2, values.reduce(1) { $0 + $1.key.count + $1.value.count + 4 })
     }
 
-    /// The records of a write. One that sets or clears the lifetime repeats the unchanged fields,
-    /// so that the whole object survives a concurrent expiry.
+    /// Returns a write's records. A write that sets or clears the lifetime repeats the unchanged
+    /// fields, so that the whole object survives a concurrent expiry.
     mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime wanted: Lifetime?
     ) throws(WriteRefusal) -> [PartialWrite] {

@@ -20,6 +20,7 @@ package struct DigitGroups: Sendable {
         }
     }
 
+    // An unlock code has eight groups, and a challenge has three. They share no remainder.
     static let code: DigitGroups = DigitGroups(remainders: 1...8)
     static let challenge: DigitGroups = DigitGroups(remainders: 9...11)
 

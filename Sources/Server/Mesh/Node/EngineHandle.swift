@@ -6,8 +6,8 @@ internal import Synchronization
 
 /// The engine's thread-safe inbox, which `EngineLoop` drains.
 ///
-/// `LinkHandler` limits the peers' messages. Every other item is a response to the engine, a timer,
-/// or the query of a request that waits for it, so those are bounded too and none is dropped.
+/// The inbox needs no limit of its own. `LinkHandler` limits the peers' messages, and every other
+/// item is a timer, a response that the engine asked for, or a query whose caller awaits the reply.
 final class EngineHandle: Sendable {
     enum Item: Sendable {
         case input(Input)

@@ -5,7 +5,9 @@ internal import MeshCore
 internal import MeshReplication
 
 extension MeshWrite {
-    /// The same write, which also takes the next receipt number of `series`.
+    /// Returns a copy of the write that also gets the next receipt number from the server.
+    ///
+    /// - Parameter series: the name of the sequence of numbers to draw from.
     public func numbered(in series: String) -> MeshWrite {
         var write = self
         write.series = series

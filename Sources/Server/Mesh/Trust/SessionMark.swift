@@ -2,7 +2,7 @@
 
 internal import MeshReplication
 
-/// What distinguishes the session of a paired device from other tokens.
+/// Marks a token as a session: a read-only token that an operator gives to a device by pairing it.
 ///
 /// It is stored as a grant that allows nothing, so older servers read an ordinary token.
 package struct SessionMark: Sendable {
@@ -10,7 +10,7 @@ package struct SessionMark: Sendable {
 
     /// Whether a browser may store the session.
     package let isPersistent: Bool
-    /// The record key of the token that paired it; nil for the admin socket.
+    /// The record key of the operator's token that paired the device; nil for the admin socket.
     let parentKey: String?
 
     init(isPersistent: Bool, parentKey: String?) {

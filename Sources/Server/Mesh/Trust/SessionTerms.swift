@@ -67,7 +67,7 @@ struct SessionTerms: Sendable {
             throw MeshError(.badToken, "'\(text)' is not a read grant, such as orders:r")
         }
         guard let parent else { return grant }
-        // For a saved SQL statement the prefix is its name, so a longer one is no narrower grant.
+        // A grant for a saved SQL statement holds a whole name: `sales` does not cover `sales2`.
         let isCovered: Bool =
             if grant.namespace == NamespacePolicy.statementNamespace {
                 SQLStatements.mayRun(String(decoding: grant.prefix, as: UTF8.self), .token(parent))

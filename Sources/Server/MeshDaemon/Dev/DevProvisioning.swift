@@ -16,7 +16,7 @@ struct DevProvisioning {
 
     /// Creates the mesh unless it exists.
     ///
-    /// - Parameter wanted: nil for the layout of the existing mesh, or else one node.
+    /// - Parameter wanted: nil accepts an existing mesh's layout, and gives a new mesh one node.
     func prepare(_ wanted: DevLayout?) async throws -> DevLayout {
         try Sodium.start()
         if try isUnused() { try await create(wanted ?? .oneSite(nodes: 1)) }

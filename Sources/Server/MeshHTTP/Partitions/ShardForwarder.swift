@@ -10,7 +10,7 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Forwards admitted requests between the shards (partitions) of the centre over their peer links,
+/// Forwards client requests between the shards (partitions) of the centre over their peer links,
 /// and serves those that arrive. The article `LinkProtocol` specifies the messages.
 struct ShardForwarder: Sendable {
     static let topic = "http"
@@ -21,6 +21,7 @@ struct ShardForwarder: Sendable {
         let headers: [[String]]
         /// `admin`, `local`, or a token's record in hexadecimal.
         let access: String
+        /// The hash range of sites to serve, if the request is part of a feed that spans shards.
         let share: String?
     }
 
@@ -106,7 +107,7 @@ struct ShardForwarder: Sendable {
     private static func head(of call: Call) -> RequestHead {
         let request = call.request
         var headers = request.headers
-        // The client's secret stays here.
+        // The client's credentials are not sent to the other shard.
         for name in [FieldName.authorization, .cookie] { headers[name] = nil }
         headers[.host] = request.authority
         let access =

@@ -7,7 +7,8 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// `/v1/acknowledgements`: how far an earlier write has replicated.
+/// `/v1/acknowledgements`: how far an earlier write has replicated. The URL identifies the write by
+/// its log position, `GENERATION-SEQUENCE`, which the API calls a place.
 struct AcknowledgementResource: Sendable {
     /// The most log positions in one URL.
     private static let positionsMax = 64

@@ -6,7 +6,10 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Lets a standby process read a store while another process holds the lease.
+/// Lets a standby process read a store while the active process holds the lease to write it.
+///
+/// In the table `store`, `term` numbers the leases, `arrival` is a change feed position, and `seal`
+/// is the encryption key's ID. The table `tally` counts each scope's live records.
 final class StandbyReader: StandbyStore {
     let site: String
     private let pool: ConnectionPool
@@ -23,6 +26,7 @@ final class StandbyReader: StandbyStore {
         self.cipher = cipher
     }
 
+    /// The erasures whose records no longer remain in this host's files.
     var confirmedErasures: ErasureMarks { confirmed.withLock { $0 } }
 
     func confirm(_ marks: ErasureMarks) { confirmed.withLock { $0 = marks } }

@@ -29,7 +29,8 @@ struct DatabaseSnapshot: BackupSource {
             corruptionGuard.note(error)
             throw error
         }
-        // Tells a restored server that it still lacks records after a rebuild.
+        // The journal reports recent rebuilds of a corrupt database. A server that is restored from
+        // this backup learns from it whether records are still missing.
         let journal: SnapshotFile? = try files.disk.open(files.journal).map {
             SnapshotFile(
                 name: name + DatabaseFiles.journalSuffix, bytes: try $0.read($0.size, at: 0))

@@ -9,8 +9,8 @@ internal import MeshSQL
 /// Reads the heads of the logs in one snapshot, with their holes and their evidence of forks.
 ///
 /// A hole is a lost record before the head. A fork is two signed commits for one sequence number. A
-/// summary is a commit that lists where a node's earlier logs end, so that empty ones can be
-/// dropped.
+/// summary is a commit that lists where a node's earlier logs end, so that logs without live
+/// records can be dropped. In SQL, `damage` lists the holes, and `life` is the writer generation.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches

@@ -63,7 +63,7 @@ extension SQLiteChanges {
         ) { _ in true } ?? false
     }
 
-    /// Gives a record its position, counts it, and appends its columns.
+    /// Gives a record its change feed position (`arrival`), counts it, and appends its columns.
     private func add(
         _ record: NewRecord, of log: LogKey, to values: inout [SQLValue], _ db: Database
     ) throws {
@@ -74,6 +74,7 @@ extension SQLiteChanges {
             superseded: nil)
         let bytes = cipher.encrypted(record.bytes)
         insertedBytes &+= bytes.count
+        // A superseded record is stored too, in case a revocation or a fork undoes its successor.
         if let (by, undo) = record.superseded {
             let successor = try key(of: by, in: record.log.scope, db)
             metadata.superseded = (counters.arrival, undo, successor, by.sequence)

@@ -11,12 +11,16 @@ internal import MeshStore
 ///
 /// Row checksums cannot reveal these inconsistencies. A corrupt index entry hides a record, and a
 /// misplaced tree node makes two servers with equal records disagree for ever.
+///
+/// The table `batch` holds commits, `damage` lists lost records, and `node` holds the trees.
+/// `beginning` and `log` repeat the signed header of a log's first and last commit. A record's
+/// `arrival` is its row ID, and its `gone` is NULL until the record is superseded.
 struct SQLiteInspection {
     /// A Merkle tree does not match its records.
     private(set) var areDigestsWrong = false
-    /// A tombstone run hides a value from lists.
+    /// A stored range of deleted keys (a tombstone run), which lists skip, contains a live value.
     private(set) var areRunsWrong = false
-    /// Lost first and last commits of logs, which can be restored from their second copies.
+    /// Lost first and last commits of logs, which can be restored from `beginning` and `log`.
     private(set) var lostCommits: [LostCommit] = []
     /// What only a peer can repair: records without a commit, and lost log heads.
     private(set) var corruptItems: Set<CorruptItem> = []
@@ -250,8 +254,8 @@ struct SQLiteInspection {
             parity: LeafParity(of: isComplete ? ids : [], count: header.count))
     }
 
-    /// Reports the live records in a range that has no commit. Superseded ones are skipped until a
-    /// revocation restores them: no peer resends their commit, so every pass would report them.
+    /// Reports the live records in a range that has no commit. Records are skipped while they are
+    /// superseded, because no peer resends their commit and every scrub would report them again.
     private mutating func addOrphans(
         of log: LogName, _ key: LogKey, in range: ClosedRange<UInt64>, _ db: Database
     ) throws {

@@ -9,6 +9,9 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Queries one consistent state of the database. `RowVerifier` checks each row as it is read.
+///
+/// The table `batch` holds commits. `arrival` is a record's position in the change feed, and `gone`
+/// is the position at which the record was superseded, or NULL while it is live.
 final class SQLiteSnapshot: RecordSnapshot {
     let db: Database
     let caches: SQLiteCaches
@@ -85,6 +88,7 @@ final class SQLiteSnapshot: RecordSnapshot {
     func commits(
         afterScrub cursor: ScrubCursor, limit: Int
     ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+        // The cursor holds a commit's primary key: scope, author and first sequence number.
         guard cursor.numbers.count == 3 else { return ([], nil) }
         let (scope, author) = (
             Int64(clamping: cursor.numbers[0]), Int64(clamping: cursor.numbers[1])

@@ -10,7 +10,8 @@ struct SpaceReclaimer {
     private static let idleReserve = 16
     /// A busy server keeps at least this many free pages, because its next writes reuse them.
     private static let busyReserve = 4096
-    /// Moving a page also logs its parent, its pointer map and a free list page.
+    /// Moving a page writes four pages to the write-ahead log: the page itself, its parent, a
+    /// pointer map and a free list page.
     private static let logBytesPerPage = 4 * PageChecksum.pageByteCount
 
     let isIdle: Bool
@@ -18,7 +19,7 @@ struct SpaceReclaimer {
     /// Steps in one round of housekeeping.
     var stepCount: Int { isIdle ? 16 : 4 }
 
-    /// Does one step, which takes at most half of the free disk space for the log.
+    /// Does one step, which takes at most half of the free disk space for the write-ahead log.
     ///
     /// - Returns: Whether there was anything to do.
     func release(in db: Database, diskSpace: @autoclosure () -> Int) throws -> Bool {

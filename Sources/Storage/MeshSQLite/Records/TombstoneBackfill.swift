@@ -7,14 +7,15 @@ internal import MeshSQL
 /// Fills `TombstoneRuns`, the stored ranges of deleted keys, from records that an older release or
 /// a rebuild wrote without updating that table.
 ///
-/// The saved progress is tagged with the current process's lease and incarnation. An older release
-/// changes those at its start but not the tag, so a mismatch shows that the table is stale.
+/// The saved progress is tagged with the numbers that identify this start of the server (`lease`
+/// and `incarnation`). An older release changes those numbers but not the tag, so a mismatch shows
+/// that the table is stale.
 struct TombstoneBackfill {
     private static let name = "tombstone runs"
     /// Records that one transaction examines.
     private static let stepRows = 1024
 
-    /// The feed positions that are still to be examined: after the first, through the second.
+    /// The feed positions (column `arrival`) left to examine: above `after`, up to `through`.
     private var (after, through): (UInt64, UInt64)
 
     /// Returns nil if the table cannot be trusted.
@@ -39,7 +40,7 @@ struct TombstoneBackfill {
 
     var isFinished: Bool { after >= through }
 
-    /// Stores the progress and names the current start as the table's maintainer.
+    /// Stores the progress, tagged with the current start of the server.
     func save(_ db: Database) throws {
         var writer = WireWriter()
         writer.u64(after)

@@ -7,6 +7,9 @@ internal import MeshTrust
 internal import Synchronization
 
 /// The resume point of a change-feed consumer that has received every change so far.
+///
+/// A feed position is valid at only one server. A checkpoint lists the last delivered sequence
+/// number of each log, and those numbers are the same at every server.
 package struct Bookmark: Sendable {
     /// The last change of this server's feed.
     package let position: FeedPosition
@@ -44,12 +47,12 @@ struct BookmarkCache {
 
 /// Where a consumer that stores only a cursor resumes, and which later changes it already has.
 package struct ConsumerStart: Sendable {
-    /// Servers with the same frontiers can show different values until anti-entropy has run. So
-    /// values that changed within its longest interval are sent again after a failover.
+    /// Until anti-entropy runs, servers can show different values although their logs end alike. So
+    /// a failover resends the values that changed within the longest anti-entropy interval.
     fileprivate static let overlap: Duration = .seconds(20)
 
     let position: FeedPosition
-    /// The checkpoint from another server, and the end of this feed when the consumer brought it.
+    /// The previous server's checkpoint, and where this server's feed ended at the failover.
     fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
 
     package init(at position: FeedPosition) { self.position = position }

@@ -9,7 +9,7 @@ package struct RetryState {
     private var store: StoreReader { writer.reader }
 
     /// Loads the ranges of neighbours' logs that have not been checked for duplicate increments. If
-    /// they are corrupt, that is counted as an unverified retry.
+    /// the stored ranges are corrupt, a duplicate may go unnoticed, so `retriesUnverified` grows.
     func loadHistoryGaps() throws {
         guard let bytes = try store.records.read({ try $0.metadata(HistoryGaps.metadataKey) })
         else { return }
@@ -23,14 +23,14 @@ package struct RetryState {
         }
     }
 
-    /// Cancels the duplicate increments that were waiting for the database to be complete. Any
-    /// transaction does that, so this only matters on an idle server.
+    /// Cancels the duplicate increments that were found while the database still lacked records.
+    /// Every transaction does so too, so this call matters only on an idle server.
     package func reconcileDeferred() {
         let deferred: DeferredClaims = store.process.read { $0.deferredClaims }
         if deferred.areDue(despite: store.accessScopes.missing) { writer.submit(.reconcileRetries) }
     }
 
-    /// Promises never to apply a request. `done` takes whether that promise is on disk.
+    /// Promises never to apply a request. `done` is told whether that promise is on disk.
     package func fence(_ fence: RequestFence, done: @escaping @Sendable (Bool) -> Void) {
         writer.submit(.fence(fence, done))
     }

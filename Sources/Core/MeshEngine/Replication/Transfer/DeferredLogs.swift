@@ -7,7 +7,7 @@ internal import MeshReplication
 /// but read from the store as the link has capacity.
 ///
 /// A file can take hours to cross a link. Anti-entropy rounds therefore do not wait for these logs,
-/// and keep repairing the others. Each round corrects the positions here. The logs take turns.
+/// and keep repairing the others. Each round corrects `Entry.after`. The logs are sent in turn.
 struct DeferredLogs {
     struct Entry {
         let log: LogName
@@ -28,7 +28,7 @@ struct DeferredLogs {
 
     func contains(_ log: LogName) -> Bool { index(of: log) != nil }
 
-    /// Notes that a log has more to send. One that is already here keeps the lower position.
+    /// Notes that a log has more to send. A log that is already queued keeps the lower position.
     ///
     /// - Returns: false if there is no room, which leaves the log to anti-entropy.
     mutating func add(_ entry: Entry) -> Bool {
@@ -46,7 +46,7 @@ struct DeferredLogs {
         for entry in others.entries { _ = add(entry) }
     }
 
-    /// Continues from where a round has found the peer, and returns whether the log is here.
+    /// Resumes a log at the peer's position as anti-entropy found it; false if it is not queued.
     mutating func reposition(_ log: LogName, after: UInt64) -> Bool {
         guard let index = index(of: log) else { return false }
         entries[index].after = after

@@ -4,7 +4,7 @@ internal import MeshCore
 
 /// Keeps anti-entropy from fetching logs over and over while the store cannot write them.
 ///
-/// Application logs share one back-off and system logs another, since all wait for the store.
+/// A failing store affects all logs, so application logs share a back-off, as do system logs.
 struct StoreBackOff {
     private struct Group {
         let shortest: Duration
@@ -30,7 +30,8 @@ struct StoreBackOff {
         }
     }
 
-    /// The longest pause unless the disk has failed. Only a disk's recovery is reported to us.
+    /// The longest pause unless the disk has failed. The engine is told when a disk recovers, but
+    /// must retry to learn that any other failure has ended.
     private static let pollInterval: Duration = .seconds(10)
 
     private let limit: Int
