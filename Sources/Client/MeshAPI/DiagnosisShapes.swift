@@ -73,7 +73,7 @@ public struct LogLinesView: Codable, Sendable {
     /// The oldest first.
     public var lines: [String]
 
-    /// Creates the lines.
+    /// Creates a response.
     public init(node: String, lines: [String]) {
         self.node = node
         self.lines = lines
@@ -107,7 +107,7 @@ public struct DiscoveryView: Codable, Sendable {
     public var strangers: [StrangerView]
     /// What is wrong, each with its cause.
     public var causes: [String]
-    /// The same as structured data; nil from a server that predates it.
+    /// `causes` as structured data; nil from a server that predates this field.
     public var issues: [IssueView]?
 
     /// The beacon statistics of one network interface.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// An event, such as a restored disk, that may have lost or duplicated `count` writes of a server.
-/// That is a lower bound unless `complete`. `noticed` and `acknowledged` are Unix milliseconds.
+/// `count` is a lower bound unless `complete`. `noticed` and `acknowledged` are Unix milliseconds.
 package struct IncidentView: Codable, Hashable, Sendable {
     package struct Record: Codable, Hashable, Sendable {
         package let scope: String

@@ -11,10 +11,10 @@ package struct TLSCertificatesView: Codable, Sendable {
     /// A current member of the mesh.
     package struct Server: Codable, Sendable {
         package let node: String
-        /// The certificate in its files, then the renewal that it presents, if any; both in DER.
-        /// Nil if it has published nothing.
+        /// The server's certificate from disk, followed by the renewed certificate that it
+        /// presents, if any; both in DER. Nil if the server has published nothing.
         package let certificates: Data?
-        /// Whether it advertises an HTTPS address, as older releases do too.
+        /// Whether it advertises an HTTPS address. Releases that publish no certificate do so too.
         package let hasHttpsUrl: Bool
 
         package init(node: String, certificates: Data?, hasHttpsUrl: Bool) {
@@ -35,7 +35,7 @@ package struct TLSCertificatesView: Codable, Sendable {
 
     package struct Site: Codable, Sendable {
         package let site: String
-        /// For a partition, the site that was split, whose certificate it may still use.
+        /// For a shard, the name of the original central site, whose certificate it may still use.
         package var centre: String?
         package var servers: [Server] = []
         /// The stored renewals of those servers' certificates. They are not verified.

@@ -20,6 +20,7 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case charter = "MESH1 charter"
     case release = "MESH1 release"
     case revocation = "MESH1 revoke"
+    /// Used for the hash that identifies a namespace's policy.
     case policy = "MESH1 policy"
     /// An operator's definition of a namespace.
     case definition = "MESH1 define"
@@ -30,6 +31,7 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case holding = "MESH1 holding"
     case erasure = "MESH1 erase"
     case erasedKey = "MESH1 erased key"
+    /// A central server's signature of a token's revocation.
     case endorsement = "MESH1 endorse"
 
     /// The label, padded with zeros to 32 bytes.

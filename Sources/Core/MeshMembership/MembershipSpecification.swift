@@ -60,7 +60,8 @@ package struct MembershipTuning: Sendable {
     package var retransmitFactor = 4
     /// The maximum number of rumours that wait to be piggybacked.
     package var rumoursWaiting = 4096
-    /// The maximum number of vouches that wait for a certificate.
+    /// The maximum number of vouches that wait for a certificate. A vouch is a neighbour's signed
+    /// statement of whether it can reach a member of another site, the subject.
     package var vouchesWaiting = 1024
     /// The maximum number of neighbours whose vouches for one subject are stored.
     package var vouchers = 64

@@ -30,7 +30,8 @@ package struct Revocation: Hashable, Sendable {
         package let generation: WriterGeneration
         /// The last valid sequence number, at least 1.
         package let through: UInt64
-        /// The names of the `Inventory` lists of valid commits; empty if those were not all known.
+        /// The hashes that identify the lists of the log's valid commits (see `Inventory`). Empty
+        /// if the valid commits were not all known at the time of signing.
         package let lists: [[UInt8]]
 
         package init(
@@ -58,8 +59,8 @@ package struct Revocation: Hashable, Sendable {
     package let span: Span
     /// In ascending order.
     package let cutoffs: [Cutoff]
-    /// The serials of the node's tickets, ascending. Any other node that enrolled with a copy of
-    /// one of them is excluded too.
+    /// The serials of the node's enrolment tickets, ascending. Any other node that enrolled with a
+    /// copy of one of them is excluded too.
     package let serials: [[UInt8]]
     /// False if a retired key signed it and the root document's allowlist omits it.
     package let isTrusted: Bool
@@ -134,8 +135,8 @@ package struct Revocation: Hashable, Sendable {
 
     /// Decodes a revocation and verifies it against the root document.
     ///
-    /// One signed by a retired key still decodes, because all servers must store the same records.
-    /// It takes effect only if `isTrusted`.
+    /// A revocation signed by a retired key still decodes, because all servers must store the same
+    /// records. It takes effect only if `isTrusted`.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
         let document: SignedDocument
         do throws(WireError) {

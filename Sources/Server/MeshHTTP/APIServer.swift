@@ -35,7 +35,7 @@ public struct APIConfiguration: Sendable {
     public var requestsPerSecond: Int?
     /// Uses the feed format, server names and batch content type of release bf53ad9.
     public var isLegacy = false
-    /// Answers SQL with this shard's part, as release 0.2.0 did, instead of refusing it.
+    /// Runs SQL on this shard's records alone, as release 0.2.0 did, instead of refusing it.
     public var allowsPartialSQL: Bool = false
     /// The paths of the PEM certificate and private key; nil disables TLS.
     public var tls: (certificate: String, key: String)?

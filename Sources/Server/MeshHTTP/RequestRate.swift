@@ -5,8 +5,8 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import NIOCore
 
-/// Applies `http.rate`. A client is one token, or none, on one host, so a faulty terminal does not
-/// slow down others that have the same token.
+/// Applies the rate limit `http.rate` to each pair of host and token (or absence of a token), so a
+/// faulty terminal does not slow down others that have the same token.
 struct RequestRate: Sendable {
     private struct Client: Hashable {
         let host: String?

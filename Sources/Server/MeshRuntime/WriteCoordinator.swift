@@ -10,9 +10,10 @@ internal import Synchronization
 
 /// Coordinates the writes that wait for other servers.
 ///
-/// A write may wait for rights to decrement a bounded counter, for replicas' acknowledgements, or
-/// for fences, the promises of the site's servers never to apply a refused request. Every reply is
-/// called exactly once, on any thread, even if the node stops.
+/// A write may wait for rights (the part of a bounded counter's value that this server may
+/// subtract), for replicas' acknowledgements, or for fences, the promises of the site's servers
+/// never to apply a refused request. Every reply is called exactly once, on any thread, even if the
+/// node stops.
 package final class WriteCoordinator: Sendable {
     package typealias Reply = @Sendable (Result<[Receipt], StoreError>) -> Void
 
@@ -83,7 +84,7 @@ package final class WriteCoordinator: Sendable {
     }
 
     /// Replies, or asks neighbours for missing counter rights and retries until the deadline. It
-    /// retries once even after a failed search, to learn whether the counter has sold out.
+    /// retries once even after a failed search, to learn whether the counter itself is too low.
     private func handleResult(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
         maySeek: Bool, reply: @escaping Reply
@@ -116,6 +117,7 @@ package final class WriteCoordinator: Sendable {
         _ request: WriteRequest, with error: StoreError, deadline: Instant, reply: @escaping Reply
     ) {
         guard let key = request.idempotency?.name else { return reply(.failure(error)) }
+        // While this server may lack some of the counter's records, a shortage is not certain.
         if case .floor(let shortage) = error.cause,
             store.rights.directory.isCatchingUp(on: shortage.lacking.scope)
                 || (store.rights.directory.isAwaitingLastSales && !shortage.isSoldOut)
@@ -150,7 +152,8 @@ package final class WriteCoordinator: Sendable {
         if !scheduler.post(.fence(round)) { fenceRoundEnded(number, isComplete: false) }
     }
 
-    /// - Parameter reply: takes whether a neighbour that was asked has committed something since.
+    /// - Parameter reply: receives true if a neighbour that was asked has since committed records,
+    ///   which may contain the rights.
     private func seekRights(
         _ shortage: FloorShortage, deadline: Instant, reply: @escaping @Sendable (Bool) -> Void
     ) {

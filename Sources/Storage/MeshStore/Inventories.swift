@@ -37,7 +37,8 @@ extension RecordSnapshot {
         }
     }
 
-    /// Returns nil unless all lists of at least one revocation are stored here.
+    /// A revocation refers to its inventory as lists of commit hashes, each stored as a record.
+    /// Returns nil unless this server has all of those lists for at least one revocation.
     private func inventory(of log: LogName, _ revoked: RevokedLogs) throws -> Inventory? {
         let scope = Inventory.scope(of: log.scope)
         let lists = try revoked.lists(of: log.author, in: log.scope).compactMap { names in

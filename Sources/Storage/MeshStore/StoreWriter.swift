@@ -65,19 +65,20 @@ package final class StoreWriter: Sendable {
         submit(.ingest(messages, done))
     }
 
-    /// Gives a neighbour some of this server's rights to a counter, if any are left.
+    /// Gives a neighbour some of this server's rights, if any are left. Rights are the part of a
+    /// bounded counter's value that a server may subtract without asking the others.
     package func transfer(_ request: RightsRequest, done: @escaping @Sendable () -> Void) {
         submit(.transfer(request, done))
     }
 
     /// Rewrites, as this server's own, the live records whose signed commit is lost or corrupt.
     ///
-    /// - Parameter sites: those with an unreachable server, which may still hold the proofs.
+    /// - Parameter sites: sites to skip, as an unreachable server there may hold the commits.
     package func rewriteUnproven(exceptOf sites: Set<String> = []) {
         submit(.rewriteUnproven(exceptOf: sites))
     }
 
-    /// Gives the servers of the counters' sites their shares of what this server holds.
+    /// Divides this server's rights to these counters among the servers of each counter's site.
     package func rebalanceRights(
         _ counters: [KeyName], done: @escaping @Sendable (Result<Void, StoreError>) -> Void
     ) {
@@ -109,7 +110,7 @@ package final class StoreWriter: Sendable {
     /// Starts or stops refusing local writes. Jobs that are already queued still run.
     package func refuseWrites(_ isLeaving: Bool) {
         queue.setLeaving(isLeaving)
-        // A revocation that lost its record meanwhile could not be written again.
+        // While writes were refused, the lost record of a revocation could not be written again.
         if !isLeaving { reader.attempt("republish revocations", revocations.republishMissing) }
     }
 
@@ -176,7 +177,7 @@ package final class StoreWriter: Sendable {
         let update = reader.advance(to: committed.feed, touching: outcome.touched)
         // Save the progress before replying, so that the next process can detect a lost write.
         if committed.hasChanged { reader.process.saveStartMark(at: reader.lastPosition) }
-        // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
+        // Refresh the fleet first: `permanent.note` schedules a check of `fleet.storedCount`.
         let fleetChanges: FleetState? = reader.fleet.refresh(after: outcome.touched)
         reader.rights.refresh(after: outcome.touched)
         let noted = Result { try reader.permanent.note(outcome) }

@@ -56,12 +56,13 @@ import Testing
         #expect(write?.effect == .put(Array("[4.50]".utf8), contentType: "application/json"))
     }
 
-    @Test func `only logs and identified messages get a stable idempotency key`() throws {
+    @Test func `only log entries and messages with an id get an idempotency key`() throws {
         func key(id: String?, isLog: Bool) throws -> String? {
             try map("1", with: "key: a", id: id)?.idempotencyKey(isLog: isLog, source: "in")
         }
         #expect(try key(id: nil, isLog: false) == nil)
         #expect(try key(id: "1", isLog: false) != key(id: "2", isLog: false))
+        // A log entry is identified by its content, so the message's id makes no difference.
         #expect(try #require(try key(id: nil, isLog: true)) == key(id: "2", isLog: true))
     }
 }

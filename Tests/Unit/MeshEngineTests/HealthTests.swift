@@ -195,7 +195,7 @@ private let localCases: [Case] = [
         arguments: replicationCases.filter {
             $0.facts.unsent?[orders] == stuck || $0.why == .centreUnreachable
         })
-    fileprivate func `call no server in sync while writes are stuck`(_ example: Case) {
+    fileprivate func `report no server as in sync while writes are stuck`(_ example: Case) {
         var relayed = server("c")
         relayed.path = .relay("b")
         for subject in [example.facts.own, server("b"), relayed] {
@@ -247,6 +247,8 @@ private let localCases: [Case] = [
         #expect(site.issues.map(\.subject) == ["s1/a"])
     }
 
+    /// The cases go from best to worst. `partly` means that some of the site's servers are
+    /// unreachable, and `dark` that all are.
     @Test func `give a site the worst state of its servers`() {
         func verdict(_ servers: ServerFacts...) -> SiteHealth.Verdict? { shop(servers)?.verdict }
         var lagging = server("a", lacks: 5000)
@@ -267,7 +269,7 @@ private let localCases: [Case] = [
         #expect(site?.inVerdictFor == .seconds(60))
     }
 
-    @Test func `call no check ok without a report`() {
+    @Test func `pass only the link check of a server that has sent no report`() {
         var silent = server("b")
         silent.status = ObservedServer(
             name: "b", site: "s1", state: .alive, inStateFor: nil,
@@ -323,6 +325,8 @@ extension ServerFacts {
     @Test(arguments: HealthIssue.Code.allCases)
     func `has every issue of a server with its parameters`(code: HealthIssue.Code) throws {
         let issue = HealthIssue(code, "s1/a", with: [.reason: .text("é"), .rate: .number(-7)])
+        // These codes are never sent. A delivered report disproves the first three, and the centre
+        // derives the others itself.
         let implied: [HealthIssue.Code] = [
             .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
         ]
@@ -349,6 +353,7 @@ extension ServerFacts {
     @Test func `names unknown codes, and counts what did not fit`() throws {
         let newer = try server("a").reporting([.init(code: "on_fire", subject: "", details: [9])])
         #expect(shop([newer])?.issues.map { $0.text(.cause) } == ["on_fire"])
+        // Even with their text truncated, only two of these four issues fit into a report.
         let reason = HealthIssue.Value.text(String(repeating: "x", count: 70_000))
         let long = HealthIssue(.databaseRebuilt, "s1/a", with: [.reason: reason])
         let site = try #require(shop([try server("a").reporting(own: [long, long, long, long])]))
@@ -369,7 +374,7 @@ extension ServerFacts {
         #expect(split(try server("a", .away).missing("b"), server("b")) == [])
     }
 
-    @Test func `is not mirrored by the shop, which learns no text of the centre`() throws {
+    @Test func `is one-way, so a shop gets no details of the centre's issues`() throws {
         let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
         let centre = try server("centre").reporting(own: [issue])
         #expect(centre.status.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])

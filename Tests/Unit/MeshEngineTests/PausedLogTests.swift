@@ -11,9 +11,9 @@ import MeshTrust
 import Testing
 
 /// A commit may arrive before its author's certificate or another dependency, or while the store
-/// fails. The engine first parks it in memory, and then drops it and pauses its log with a
-/// back-off. The tests supply the store's results. `syncPlease` shows that the engine asks for the
-/// log again.
+/// fails. The engine first parks the commit in memory. If the wait lasts, the engine drops the
+/// commit and pauses the commit's log with a back-off. The tests supply the store's results.
+/// `syncPlease` shows that the engine asks for the log again.
 @Suite struct `An engine with commits that it cannot apply` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -161,6 +161,7 @@ import Testing
         #expect(listed == [message.scope])
     }
 
+    /// Parked commits use up the sender's flow-control credit until they are stored or dropped.
     @Test func `drops them and returns the credit if the certificate does not arrive`() throws {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(peer, dialled: false)
@@ -184,6 +185,8 @@ import Testing
         #expect(harness.engine.counters[refused: .authorUnknown] == 1)
     }
 
+    /// In a fork, an author has signed two commits with the same sequence number. All servers pick
+    /// the same winner. The author needs the losing commit (a "loser") to write its records again.
     @Test func `returns a fork's losing commit to its author, whoever sent the winner`()
         throws
     {

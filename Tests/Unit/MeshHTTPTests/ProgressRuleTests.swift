@@ -45,6 +45,7 @@ import Testing
     }
 
     @Test func `caps the pause that a fast start earns`() {
+        // The burst lasts for 5 s. The longest allowed pause follows: 300, 60 or 10 s.
         let burst = { (second: Int) in min(second, 5) << 30 }
         #expect(ending(.response, transferred: burst) == Ending(second: 305, violation: .stalled))
         #expect(ending(.requestBody, transferred: burst) == Ending(second: 65, violation: .stalled))
@@ -62,6 +63,7 @@ import Testing
 
     @Test func `ends a trickle`() {
         #expect(ending(.requestBody) { $0 } == Ending(second: 11, violation: .tooSlow))
+        // At half the minimum rate, the credit of 60 s shrinks by half a second every second.
         #expect(ending(.response) { $0 * 250 } == Ending(second: 120, violation: .tooSlow))
     }
 

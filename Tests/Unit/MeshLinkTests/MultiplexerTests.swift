@@ -60,6 +60,9 @@ private final class SimulatedPath {
 /// delay urgent records. In raw messages, the first byte is the type: 38 is content, 69 a fragment,
 /// 71 an acknowledgement and 73 an announcement of blocks retained from an earlier link.
 @Suite struct `A multiplexer` {
+    /// The expected order is: the ordinary ping (7), the policies in `_mesh` (4), the short scope
+    /// (3), the long scope (1, 2), the messages that must not overtake records (5, 6) and content
+    /// (0).
     @Test func `sends control, policies, scopes in turn and then content`() throws {
         let messages: [[UInt8]] = [
             [38] + randomBytes(9000), records("backlog", randomBytes(90_000)),
@@ -90,6 +93,8 @@ private final class SimulatedPath {
         #expect(path.delivered.contains(records("orders", [1])))
     }
 
+    /// Each partly sent message occupies one of 8 slots. The mask makes the random bytes all zero,
+    /// partly compressible or incompressible.
     @Test(arguments: [UInt8(0), 15, 255])
     func `delivers more scopes than it has slots, at any compression ratio`(mask: UInt8) throws {
         let path = SimulatedPath(bytesPerSecond: 1_000_000)
@@ -143,6 +148,7 @@ private final class SimulatedPath {
             ([[69, 0, 0, 2, 1, 0]], .unexpected("a reference to an unknown block")),
             ([[69, 0, 1, 0, 5]], .unexpected("a fragmented control message")),
             ([[71, 1]], .unexpected("an acknowledgement")),
+            // These exceed the limits of 1 MiB for a message and 2,048 announced blocks.
             ([large, large], .badLength(1_200_000)),
             (Array(repeating: hashes, count: 21), .badLength(2100)),
         ]

@@ -36,6 +36,7 @@ import Testing
         (0..<count).map { Blake2b.hash(Array("\($0)".utf8)) }
     }
 
+    /// Wire version 3 accepts up to 16,384 allowlist entries. Longer lists need version 4.
     @Test(arguments: [(16_384, 3), (40_000, 4)] as [(Int, UInt8)])
     func `sends a long allowlist to a peer that supports it`(count: Int, wire: UInt8) throws {
         let (mesh, list) = (try TestMesh(), entries(count + 1))
@@ -47,6 +48,8 @@ import Testing
         #expect(list.filter { !taken.allowlist.contains($0) } == [list[count]])
     }
 
+    /// The list has 2 + 16,383 entries, one too many for wire version 3. "9" is the program version
+    /// that the test's peers announce.
     @Test func `names a peer that is too old for the allowlist`() throws {
         let mesh = try TestMesh()
         let new = try mesh.rotated(
@@ -68,6 +71,7 @@ import Testing
         #expect(throws: LinkError.root("it is not a successor of this server's version")) {
             try pair.run { _, bytes in byteCount += bytes.count }
         }
+        // The whole allowlist would take 8,000 × 32 = 256,000 bytes.
         #expect(byteCount < 80_000)
     }
 

@@ -52,6 +52,7 @@ private struct Shop {
                 idempotency: key.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
     }
 
+    /// Subtracts 1 from the counter for each idempotency key.
     func sell(_ keys: some Sequence<String>, at server: Int) async throws {
         for key in keys { try await send(.increment(-1), to: server, key: key, in: stock) }
     }
@@ -92,11 +93,13 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     (0..<count).map { "\(prefix)\($0)" }
 }
 
-/// A client that fails over sends the same idempotency key to two servers that have not synced. A
-/// counter's *cell* is one server's record of it, which lists its last 64 increments.
+/// A client that fails over sends the same idempotency key to two servers that have not synced.
+/// Each server's application of the write is an *attempt*. When the servers sync, they recognise
+/// the duplicate and correct the result. A counter's *cell* is one server's record of it, which
+/// lists its last 64 increments.
 @Suite struct `A write that two servers applied` {
     @Test(arguments: [true, false], [put("paid"), .delete])
-    func `is replaced by what replaced either attempt`(isLate: Bool, next: Write.Effect)
+    func `loses to a write that replaced either attempt`(isLate: Bool, next: Write.Effect)
         async throws
     {
         let shop = try await Shop()
@@ -196,12 +199,13 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for (server, count) in [(0, lower), (1, higher)] {
             try await shop.sell(keys("both", 3) + keys("own\(server)-", count), at: server)
         }
+        // The 3 shared decrements count once. Another 70 at each server then make that 143.
         try await shop.expect(["{\"value\":\(-3 - lower - higher)}"], in: stock)
         for server in 0..<2 { try await shop.sell(keys("more\(server)-", 70), at: server) }
         try await shop.expect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
     }
 
-    @Test func `counts once when the neighbour stops listing it during a catch-up`() async throws {
+    @Test func `counts once if a neighbour's cell drops it during a catch-up`() async throws {
         var shop = try await Shop()
         for server in 0..<2 { try await shop.sell(["both"], at: server) }
         let identity = shop.servers[1].reader.identity
@@ -211,10 +215,12 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.sell(keys("own", 64), at: 0)
         try await shop.sync(0, 1)
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-65}"#)
-        // These duplicates take the place of the first in the neighbour's cell.
+        // These 64 duplicates push the decrement "both" out of server 0's cell.
         try await shop.sell(keys("more", 64), at: 1)
         try await shop.sell(keys("more", 64) + keys("last", 64), at: 0)
         for _ in 0..<2 { try await shop.sync(0, 1) }
+        // There are 1 + 3 × 64 = 193 distinct decrements. "both" counts twice for now, because
+        // server 1 postpones cancelling its duplicate until it has caught up.
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-194}"#)
         shop.servers[1].reader.accessScopes.finish()
         shop.servers[1].writer.retries.reconcileDeferred()
@@ -254,6 +260,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for server in [0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
+        // Each server has subtracted 71. The shared decrement counts twice until they sync
+        // directly.
         #expect(try shop.servers[0].text(stock, "t") == #"{"value":-142}"#)
         for server in restarts ? [0, 1] : [] {
             let identity = shop.servers[server].reader.identity
@@ -265,6 +273,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified == 0 })
     }
 
+    /// A history gap is a range of a neighbour's counter log whose superseded cells this server has
+    /// not seen. They are normally fetched later, to search them for duplicates.
     @Test func `is not searched for in history gaps that a restored backup contains`() async throws
     {
         var shop = try await Shop()
@@ -301,7 +311,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers[0].reader.statistics.counts.retriesUnverified == 0)
     }
 
-    @Test func `counts again when the server that kept it is revoked`() async throws {
+    @Test func `counts once after the server whose attempt counted is revoked`() async throws {
         let shop = try await Shop()
         try await shop.sell(["both"], at: 0)
         try await shop.sell(["both"] + keys("own", 70), at: 1)

@@ -24,12 +24,15 @@ import Testing
 
     @Test func `cuts the largest shares to one level and spares smaller ones`() {
         let excess = Trim.excess(of: usage([1: 600, 2: 50, 3: 400]), capacity: capacity)
+        // The small share keeps its 50 rows, which leaves (800 - 50) / 2 = 375 for each other
+        // share.
         #expect(excess[share(1)]?.rows == 600 - 375)
         #expect(excess[share(3)]?.rows == 400 - 375)
         #expect(excess[share(2)] == nil)
     }
 
     @Test func `divides the capacity by bytes if those exceed it`() {
+        // Each share has 90,000 bytes, and may keep half of the capacity of 80,000.
         let all = usage([1: 10, 2: 10], bytesEach: 9000)
         let excess = Trim.excess(of: all, capacity: capacity)
         #expect(excess == [share(1): UndoUsage(bytes: 50_000), share(2): UndoUsage(bytes: 50_000)])
@@ -42,6 +45,8 @@ import Testing
         #expect(Trim.rows(of: little) == [share(1): 5, share(2): 10])
     }
 
+    /// The low 60 bits of a share's number identify the pair of servers. The bits above them hold
+    /// its `UndoClass`: system records, records that their own writer overwrote, or other records.
     @Test func `decodes stored share numbers, with a fallback for a corrupt class`() {
         for undo in UndoClass.allCases {
             let number = Int64(undo.rawValue) << 60 | 12_345

@@ -41,6 +41,7 @@ import Testing
         var model: [String: Int64] = [:]
         for round in 0..<90 {
             let values: [(String, Int64)] = (0..<12).map { (step: Int) in
+                // Steps 10 and 11 repeat a key, and the stride of 53 revisits keys in later rounds.
                 let index: Int = round * 53 + step % 10
                 return (names[index % names.count], Int64(round * 100 + step))
             }
@@ -55,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: ["", "~"])
-    func `drops the oldest entry of one kind only when the newest commits`(prefix: String) throws {
+    func `evicts own and neighbours' keys separately, and only on commit`(prefix: String) throws {
         // Leave the table 99 entries short of its limit, so that 100 more evict exactly "a".
         let sign: Int = prefix.isEmpty ? 1 : -1
         for (number, name) in [

@@ -47,6 +47,7 @@ import Testing
     }
 
     @Test func `reopens even after its record count has reached its limit`() throws {
+        // The odd numbers form 1,100 separate ranges, but an incident tracks at most 1,024.
         var stored = try found(stride(from: 1, to: 2200, by: 2))
         stored.acknowledgedAt = 2
         let reopened = try #require(try found([9000], at: 3).updating(stored))
@@ -64,6 +65,8 @@ import Testing
         #expect(try found([6], at: 40 * day).updating(stored)?.count == 1)
     }
 
+    /// A clone is a second process with this server's key, and a sighting is a beacon or an
+    /// announcement from it. `seconds` is the time between two sightings.
     @Test(arguments: [(1, true), (200, false)])
     func `reports a clone only if sightings are frequent`(seconds: Int, isClone: Bool) {
         var watch = CloneWatch()
@@ -71,7 +74,7 @@ import Testing
             let now = Instant(nanoseconds: 0).advanced(by: .seconds(turn * seconds))
             return watch.seesClone(sightings: UInt64(turn), now: now)
         }
-        // A clone is a second process with this server's key. The sixth quick sighting reports it.
+        // Six sightings within ten minutes report a clone, and the sixth has the index 5.
         #expect(verdicts.firstIndex(of: true) == (isClone ? 5 : nil))
     }
 }

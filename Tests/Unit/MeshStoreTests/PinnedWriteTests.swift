@@ -7,13 +7,15 @@ import MeshStore
 import MeshTesting
 import Testing
 
-/// A file's metadata must be written in the same writer generation, and so the same log, as its
-/// chunks. One acknowledgement then covers both.
+/// A server starts a new writer generation, with new logs, whenever it may have lost writes. A
+/// request can be pinned to one generation. A file's metadata is pinned to that of its chunks, so
+/// that both are in the same log and one acknowledgement covers them.
 @Suite struct `A write that is pinned to a generation` {
     @Test func `is refused in another generation, unless it is an idempotent replay`() async throws
     {
         let (mesh, scope) = (try TestMesh(), Scope("prices@site/s1")!)
         let store = try await mesh.centre(["prices": .prices])
+        // Flipping a bit gives a generation other than the current one.
         let ended = Author(
             node: store.reader.author.node,
             generation: WriterGeneration(store.reader.author.generation.value ^ 1))

@@ -9,7 +9,10 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// The test vectors for the anti-entropy Merkle trees. Each line is `name: preimage hash`.
+/// The test vectors for the anti-entropy Merkle trees. Each line is `name: preimage hash`. The
+/// example is leaf number 3 with records in the first and last of its 64 positions, a node with two
+/// such leaves among its 16 children, a log that ends at sequence number 300, and a scope with that
+/// log.
 enum DigestVectors {
     private static let file = Vector.folder.appendingPathComponent("digests")
     private static let ids: [Digest] = [TestMesh.bytes(1, 1), TestMesh.bytes(1, 2)]

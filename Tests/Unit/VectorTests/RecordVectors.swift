@@ -7,7 +7,10 @@ import MeshTesting
 
 /// Generates a test vector for each decoding error of records, commit headers and commit messages.
 /// `AdmissionVectors` covers the validation after decoding. In the files' names and descriptions, a
-/// "life" is a writer generation, a "seal" a lineage summary and a "place" a sequence number.
+/// "place" is a sequence number and a "run" is a message of commits. A "life" is a writer
+/// generation: a node starts a new one, with new logs, whenever it may have lost writes. Its
+/// "lineage" lists the earlier generations that it continues ("inherits"). A "seal" is a summary, a
+/// commit that only repeats a lineage.
 enum RecordVectors {
     private static let unknownExtensions = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+/// The settings of a source that mirrors a PostgreSQL table into records, by logical replication.
 package struct PostgresSourceSettings: Sendable {
     /// A libpq connection URI.
     package let url: String
@@ -23,7 +24,7 @@ package struct PostgresSourceSettings: Sendable {
         publication = try section.optional("publication", parse: Self.name)
         walWarningBytes =
             UInt64(try section.integer("wal_warning_mib", in: 1...1 << 24, default: 1024)) << 20
-        _ = try section.text("snapshot")  // This label only affects `version`.
+        _ = try section.text("snapshot")  // An operator edits this label to change `version`.
         version = section.fingerprint(ignoring: [
             "url", "username", "password_file", "ca_file", "cert_file", "key_file", "ack",
             "concurrency", "wal_warning_mib",
@@ -100,6 +101,6 @@ extension SourceSettings {
 }
 
 extension Mapping {
-    /// The columns that decide whether a row has a record, and which.
+    /// The columns that decide whether a row is mirrored, and into which record.
     var identityFields: Set<String> { addressFields.union(conditionFields) }
 }

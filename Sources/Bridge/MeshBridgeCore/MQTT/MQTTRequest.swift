@@ -41,6 +41,7 @@ package struct MQTTRequest: Sendable {
     package func publish(
         _ body: [UInt8], topic: String, id: UInt16, contentType: String, retains: Bool
     ) -> [UInt8] {
+        // 0x03 is the property Content Type. 0x32 is PUBLISH at QoS 1, and 0x33 adds RETAIN.
         let head = string(topic) + integer(id) + properties([0x03] + string(contentType))
         return [retains ? 0x33 : 0x32] + prefixed(head + body)
     }

@@ -4,7 +4,8 @@ import MeshBridgeCore
 import MeshClient
 
 /// Performs the I/O for a `DeliveryQueue`: it sends events, stores dead letters, waits, and applies
-/// operators' requests. After a stall, it drops buffered events whose records were erased.
+/// operators' requests. After a stall, it drops buffered events whose records were erased. A
+/// *checkpointing* sink commits its feed position to the target together with the events.
 actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
     /// Shorter back-pressure is normal, and the status does not show it.
@@ -206,8 +207,8 @@ actor SinkDispatcher {
         try await Task.sleep(for: delay)
     }
 
-    /// Closes the sink so that it rereads its secrets. A checkpointing sink needs no such help,
-    /// because wrong secrets make its connection fail.
+    /// Closes the sink so that it rereads its secrets. A checkpointing sink stays open, because
+    /// wrong secrets would make its connection fail and reopen anyway.
     private func renewCredentials() async {
         if !connection.isCheckpointing { await connection.close() }
     }

@@ -6,7 +6,9 @@ import MeshBridgeCore
 /// every event of the batch is confirmed or a dead letter.
 ///
 /// If the target fails, the batch is retried while the feed stays connected. Only a checkpointing
-/// sink restarts from its stored position. A failure of the feed takes effect after the batch.
+/// sink, which stores its feed position in the target, restarts from that position. `Standby` is
+/// thrown while another bridge holds the target's lock. A failure of the feed takes effect after
+/// the batch.
 final class SinkRunner: Sendable {
     private static let resetWarning =
         "a reset was interrupted and starts again; if this lasts, the target is too slow or "

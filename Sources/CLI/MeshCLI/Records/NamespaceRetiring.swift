@@ -47,7 +47,7 @@ extension NamespaceCommand {
             }
             let folder: KeyDirectory = try keys.folder(for: connection)
             let root: RootDocument = try folder.root()
-            // The new policy repeats these options, so a server must not be able to invent them.
+            // The new policy copies the old one's options, so check that the server forged none.
             guard
                 (try? PolicyDocument(decoding: known.encoded, root: root))?.isValid(under: root)
                     == true
@@ -63,7 +63,7 @@ extension NamespaceCommand {
                     name, policy, acknowledged: known.ackLevel, retention: known.retention
                 ).encoded
             }
-            // Both are signed first, so that a missing key is noticed before anything is deleted.
+            // Sign both policies now, so that a missing key is noticed before anything is deleted.
             let reopening: [UInt8]? = isRetired ? try sign(writers: .central) : nil
             let retirement: [UInt8] = try sign(writers: .nobody)
             try Console.confirm(

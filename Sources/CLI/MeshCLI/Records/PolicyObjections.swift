@@ -7,8 +7,8 @@ import MeshReplication
 
 /// Predicts why the server would refuse to change a namespace's audience or merge kind.
 ///
-/// The server reviews only signed policies, and a preview signs nothing. So this repeats the rules
-/// of its `PolicyChange`; the server still decides.
+/// The server checks only signed policies, and a preview signs nothing, so this type repeats the
+/// rules of the server's `PolicyChange`. The server still makes the final decision.
 struct PolicyObjections {
     let name: String
     let old: NamespacePolicy

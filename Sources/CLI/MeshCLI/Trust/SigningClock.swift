@@ -3,8 +3,8 @@
 import FoundationEssentials
 import MeshBasics
 
-/// The time of the last ticket or policy that a key directory has signed. The next one must be
-/// later, whatever the host's clock says.
+/// The time of the last enrolment ticket or policy that a key directory has signed. The next one
+/// must be later, whatever the host's clock says.
 struct SigningClock {
     enum Kind: String {
         case ticket, policy
@@ -38,7 +38,7 @@ struct SigningClock {
 
     func record(_ time: UInt64) throws { try folder.write(Array("\(time)\n".utf8), file) }
 
-    /// Makes the next time later than that of a document which another copy has signed.
+    /// Moves this clock up to the time of a document signed with another copy of the key directory.
     ///
     /// A time at the end of the range is ignored, because it would stop all further signing.
     func advance(to time: UInt64) throws {

@@ -13,8 +13,8 @@ package enum FileDifference: Sendable {
         }
     }
 
-    /// Lists the differences by path. As in a request, the composed and decomposed forms of a path
-    /// name the same file.
+    /// Lists the differences by path. Paths that differ only in Unicode normalisation name the same
+    /// file, as they do when a client requests a file.
     package static func all(from old: [Manifest.File], to new: [Manifest.File]) -> [Self] {
         var unmatched: [String: Manifest.File] = Dictionary(minimumCapacity: old.count)
         for file in old { unmatched[file.path] = file }

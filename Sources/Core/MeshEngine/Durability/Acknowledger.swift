@@ -9,7 +9,9 @@ internal import MeshTrust
 /// Collects the replica acknowledgements that this server's writes wait for.
 ///
 /// It sends an `AckRequest`, to which the peer's `AckResponder` responds with a signed
-/// `ReplicaAck`. `AckTracker` decides when a write has reached its durability level.
+/// `ReplicaAck`. `AckTracker` decides when a write has reached its durability level. Within a site,
+/// only as many replicas as necessary are asked at first. A *hedge* is the delayed request to the
+/// others. In the names of metrics, a "holding" is an acknowledgement.
 struct Acknowledger {
     /// Only a deadline this close gets a timer. For a later one, the engine's tick comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
@@ -32,7 +34,7 @@ struct Acknowledger {
     /// A peer that links again may have another disk, so its acknowledgements are void.
     mutating func linkUp(_ node: NodeID) { writes.forget(node) }
 
-    /// Makes a write wait. If too many are waiting, it is answered with what it has reached.
+    /// Makes a write wait. If too many are waiting, reports its current durability at once.
     mutating func wait(
         for write: AckTracker.PendingWrite, links: LinkTable, now: Instant, _ out: inout Output
     ) {
@@ -110,7 +112,7 @@ struct Acknowledger {
         perform(effects, links: links, &out)
     }
 
-    /// - Parameter now: nil sends a request to all replicas at once.
+    /// - Parameter now: the current time, or nil to ask all replicas at once, without hedging.
     private mutating func perform(
         _ effects: [AckTracker.Effect], links: LinkTable, hedgingAt now: Instant? = nil,
         _ out: inout Output

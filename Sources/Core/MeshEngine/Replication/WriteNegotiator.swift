@@ -8,9 +8,10 @@ internal import MeshTrust
 
 /// Obtains what a write needs from other servers before it is decided.
 ///
-/// To decrement a bounded counter it needs rights, a part of the counter's value. To be refused for
-/// good it needs fences, the neighbours' promises never to apply the same request. Neither waits
-/// for a server that an operator has declared switched off by releasing its rights.
+/// A write that decrements a bounded counter needs *rights*: the part of the counter's value that
+/// this server may subtract. A final refusal needs *fences*: the neighbours' promises never to
+/// apply a retry of the request. An operator can *release* the rights of a server that is switched
+/// off, and writes then wait for neither its rights nor its fence.
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var catchUp: CounterCatchUp = CounterCatchUp()
@@ -52,7 +53,8 @@ struct WriteNegotiator {
         case .routedRights(let bytes):
             try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
         case .stopping, .acceptsRights:
-            // In a large site, the owner of a share might never link with its holder again.
+            // A stopping neighbour wants to lend its rights to this server. In a large site the
+            // offer is declined, because the two servers might never link again to return them.
             let isAble: Bool =
                 !rights.holders.directory.isCatchingUp && !host.isDiskFailing && !isRevoked
                 && !routes.membership.isLargeSite
@@ -91,6 +93,7 @@ struct WriteNegotiator {
 
     mutating func add(_ link: Link, _ out: inout Output) {
         let directory: RightsDirectory = rights.holders.directory
+        // On a database's first link, assume that former servers' last decrements have arrived.
         if directory.inherited == nil {
             rights.holders.publish(.inherited(directory.predecessors), &out)
         }

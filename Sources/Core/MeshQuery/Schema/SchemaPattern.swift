@@ -4,7 +4,8 @@
 /// for decimals. They can take more than linear time, so every match is charged to a budget.
 struct SchemaPattern: Sendable {
     private static let byteCountMax = 2048
-    /// How many characters of text, times the weight of an expression, make one step.
+    /// A match costs the text's length times the expression's *weight*, which is its number of
+    /// characters and classes with repeats written out. This much cost is one step of the budget.
     private static let workPerStep = 256
 
     private struct Matcher: Sendable {
@@ -20,6 +21,7 @@ struct SchemaPattern: Sendable {
         }
     }
 
+    /// One alternative, split at its lookaheads: `a(?=b)c` has `before` a, `lookahead` b, `last` c.
     private struct Branch: Sendable {
         var guarded: [(before: Matcher, lookahead: Matcher, isNegated: Bool)] = []
         let last: Matcher
@@ -87,6 +89,7 @@ struct SchemaPattern: Sendable {
             var ends: Set<Int> = []
             for start in starts {
                 let limit = before.weight == 0 ? start : text.count
+                // Try every character boundary, which excludes UTF-8 continuation bytes.
                 for end in start...limit where end == text.count || text[end] & 0xc0 != 0x80 {
                     if try before.matches(text, in: start..<end, anchor: .both, budget: &budget) {
                         ends.insert(end)

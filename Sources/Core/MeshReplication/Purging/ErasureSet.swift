@@ -4,6 +4,7 @@ package import MeshCore
 
 /// Decides which records of one scope an operator has ordered to be destroyed (see `Erasure`).
 package struct ErasureSet: Sendable {
+    /// A version is erased if it is stamped at or before `before`, or lies within a log's cutoff.
     private struct Extent {
         var before: UInt64 = 0
         var cutoffs: [Dot] = []
@@ -58,7 +59,7 @@ package struct ErasureSet: Sendable {
         }
     }
 
-    /// A commit without its erased records; nil if it has none.
+    /// A commit without its erased records; nil if none of its records is erased.
     package func removing(from commit: Commit) -> Commit? {
         var dropped: [Int: Digest] = [:]
         var rest: [[UInt8]] = []

@@ -10,10 +10,10 @@ package struct PurgeEvidence: Sendable {
     package var isClockConfirmed = false
     /// For how long the clock has run without being set.
     package var clockSteadyFor = Duration.zero
-    /// Servers that are not known to support purge lists.
+    /// Servers that are not known to support purge lists, which name the records to delete.
     package var outdated: [(node: NodeID, site: String, isCentral: Bool)] = []
-    /// Servers that have left, or whose site has just proved that it holds the same as this server.
-    /// A record of theirs that is missing here was superseded, and not lost on the way.
+    /// Servers that have left, or whose site has just proved to be in sync with this server. If
+    /// this server lacks a record that they wrote, the record was superseded, not lost in transit.
     package var settled: Set<NodeID> = []
 
     /// Nothing is known, so nothing is purged by age.

@@ -27,6 +27,7 @@ package struct Inheritance: Hashable, Sendable {
 package struct NodeGenerations: Hashable, Sendable {
     /// The lineage in each generation's first commit, oldest generation first.
     private var lineages: [WriterGeneration: [Inheritance]] = [:]
+    /// For each generation, the summaries that list it.
     private var listings: [WriterGeneration: SummaryListing] = [:]
     private var forks: [WriterGeneration: UInt64] = [:]
 
@@ -76,7 +77,7 @@ package struct NodeGenerations: Hashable, Sendable {
         listings[generation]?.end ?? 0
     }
 
-    /// Everything that a version vector covers by naming a generation, according to any header.
+    /// The earlier generations that a generation's first commit, or any summary, lists before it.
     func ancestors(of generation: WriterGeneration) -> [Inheritance] {
         inherited(by: generation)
             + (listings[generation]?.positions ?? []).flatMap {
@@ -97,7 +98,7 @@ package struct NodeGenerations: Hashable, Sendable {
     /// Whether a context that contains `later` covers `earlier`. Both must belong to this node.
     ///
     /// For a summarised generation only the summaries count, because some servers have deleted its
-    /// first commit, and all must reach the same result.
+    /// first commit, and all servers must reach the same result.
     package func covers(_ later: Dot, _ earlier: Dot) -> Bool {
         let generation = later.author.generation
         if generation == earlier.author.generation { return earlier.sequence <= later.sequence }
@@ -146,7 +147,7 @@ package struct ScopeGenerations: Hashable, Sendable {
         nodes[author.node]?.summarisedEnd(of: author.generation) ?? 0 >= max(sequence, 1)
     }
 
-    /// The ends of the earlier logs that a version vector covers by naming a log.
+    /// The ends of the logs in a log's lineage. A version vector that names the log covers them.
     package func ancestors(of author: Author) -> [Dot] {
         self[node: author.node].ancestors(of: author.generation).map {
             Dot(author: Author(node: author.node, generation: $0.generation), sequence: $0.through)

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// A record that has lost a fork or its proof, and that this node writes again under a new dot.
+/// A record that this node must write again under a new dot (log and sequence number). Either its
+/// signed commit is corrupt, or the log forked and another record with the same dot won.
 struct Rewrite {
     let scope: Scope
     let policy: PolicyID
@@ -17,8 +18,9 @@ struct Rewrite {
 
 /// Writes rescued records again, without superseding anything that their clients had not seen.
 ///
-/// They go into a generation that inherits nothing, because they are concurrent with this node's
-/// other writes. Their contexts name what their clients had seen.
+/// The records are concurrent with this node's other writes. They therefore go into a *rescue
+/// generation*: a new log that does not inherit (count as following) the node's earlier logs. Each
+/// record's context, a version vector, states what its client had seen.
 struct RecordRewriter {
     private let erasures: [Scope: ErasureSet]
 
@@ -57,7 +59,8 @@ struct RecordRewriter {
         work.counts.rewritten += 1
     }
 
-    /// Nil for a cell whose increments this node's live cells all count.
+    /// The record to write. For a counter it is a cell (one node's contribution), and the result is
+    /// nil if this node's live cells already include all of the lost cell's increments.
     private func replacement(
         for lost: Rewrite, by author: Author, beside own: [HeldVersion], in work: Workspace
     ) -> Record? {
@@ -73,7 +76,7 @@ struct RecordRewriter {
         }
     }
 
-    /// The record's context, plus what its old dot implied: the lineage and the log before it.
+    /// The record's context, plus what preceded its old dot: inherited logs and earlier records.
     private func explicitContext(of lost: Rewrite, in work: Workspace) -> Context {
         let author: Author = lost.origin.author
         let head: LogHead = work.head(LogName(scope: lost.scope, author: author))

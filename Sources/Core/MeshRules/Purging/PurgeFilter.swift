@@ -6,8 +6,9 @@ internal import MeshTrust
 
 /// Keeps purged and erased records from coming back in a peer's commits.
 ///
-/// It removes a record if an operator's erasure covers it, or if retention allows that and the
-/// record is on a purge list. A *barrier* holds the entries of purge lists that were lost.
+/// A record is removed if an operator's erasure covers it, or if the retention policy allows its
+/// removal and it is on a *purge list*, the centre's replicated list of obsolete records. Revoking
+/// a central server can void its lists, so a local *barrier* remembers the records that they named.
 struct PurgeFilter {
     private let root: RootDocument
     private let erasures: [Scope: ErasureSet]
@@ -43,7 +44,7 @@ struct PurgeFilter {
         return !scope.isBuiltIn && work.purgeRule(of: scope, root: root, now: now).isEnabled
     }
 
-    /// Returns the commit as a server would send it that has purged it already.
+    /// Returns the commit with each purged or erased record replaced by its hash.
     func filter(_ admitted: AdmittedCommit, in work: inout Workspace) -> AdmittedCommit {
         let (commit, log) = (admitted.commit, admitted.commit.header.log)
         let rule: PurgeRule? =

@@ -5,13 +5,14 @@ package import MeshReplication
 
 /// A server's local history of a scope's purge lists, which name the records that replicas remove.
 ///
-/// Lists vanish when the central server that wrote them is revoked, and they may have been forged.
-/// Entries that this server has verified as obsolete stay purged, and it asks the centre to list
-/// them again with a `PurgeClaim`. Other entries stay purged only for a short *hold*.
+/// An *entry* names one record by its log and sequence number. Revoking a central server can void
+/// its lists, because a thief may have forged them. If this server has itself *verified* that a
+/// record is obsolete, the record stays purged, and the server asks the centre to list it again in
+/// a *claim* (`PurgeClaim`). Other records stay purged only during a *hold* of 20 to 60 seconds.
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
-    /// The rows that a sweep has removed.
+    /// The rows removed by a sweep, which is one pass over the stored records that the lists name.
     package struct Findings: Sendable {
         fileprivate var expired = DotSet()
         fileprivate var superseded = DotSet()
@@ -37,17 +38,17 @@ package struct PurgeLedger: Hashable, Sendable {
     package static let claimPeriod: Duration = .seconds(30 * 86_400)
     private static let batchesMax: Int = 32
 
-    /// These records are obsolete, whoever has listed them.
+    /// The entries that this server knows to be obsolete without having to trust a list.
     package private(set) var verified = DotSet()
     /// These entries have left the lists without being verified.
     package private(set) var withdrawn = DotSet()
     /// This server's unanswered claim has these entries.
     package var claimed = DotSet()
-    /// See `ScopeLists.misdated`.
+    /// The last expired records whose timestamps were in the future.
     package private(set) var misdated = DotSet()
-    /// These values were live here, or had not arrived, when they were listed.
+    /// Entries that may be forged: when listed, the record was live here or had not arrived.
     private var disputed = DotSet()
-    /// These entries are waiting for the end of their grace period.
+    /// Recently listed entries, grouped by time, which wait for a grace period before verification.
     private var batches: [Batch] = []
     /// These verified entries are in no list.
     package private(set) var lost = DotSet()
@@ -122,7 +123,8 @@ package struct PurgeLedger: Hashable, Sendable {
         updateBatches { $0.subtracting(due) }
     }
 
-    /// Gives up the claimed entries that the centre has not listed, after a hold for a late list.
+    /// Ends the claim. Entries that the centre has not listed again stop counting as verified. They
+    /// stay purged for one more hold, in case the centre's list is still on its way.
     package mutating func closeClaim(at now: UInt64) {
         let refused: DotSet = claimed.intersection(lost)
         claimed = DotSet()

@@ -26,12 +26,13 @@ package struct TombstonePlan: PurgePlan {
     private let generations: ScopeGenerations
     private let isSettled: (Author) -> Bool
     private var logs: [Author: Log] = [:]
-    /// The tombstones of each deleted key, and the last sequence numbers that they may cover.
+    /// For each deleted key: its tombstones, and the last record of each log that they may replace.
     private var deleted: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
-    /// Rows that were superseded recently. The undo quota bounds them.
+    /// Rows that were superseded recently. The store's quota for such rows limits their number.
     private var recent: [(key: RecordKey, dot: Dot)] = []
 
-    /// - Parameter isSettled: Whether a record of a log that is missing here was superseded.
+    /// - Parameter isSettled: Whether this server is up to date with an author's log, so that any
+    ///   missing record must have been superseded.
     package init(
         _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
         isSettled: @escaping (Author) -> Bool
@@ -84,6 +85,8 @@ package struct TombstonePlan: PurgePlan {
         var bounds = logs.mapValues(\.old)
         var extra: [Author: [ClosedRange<UInt64>]] = [:]
         var collected: Set<RecordKey> = []
+        // A tombstone also supersedes records in a log's lineage: the node's earlier logs, which
+        // that log continues. This caches whether `isKnown` holds for all of those logs.
         var lineages: [Author: Bool] = [:]
         for (key, (tombstones, ends)) in deleted {
             for end in ends where lineages[end.author] == nil {
@@ -110,7 +113,7 @@ package struct TombstonePlan: PurgePlan {
         return additions
     }
 
-    /// Whether the fate of every record of a log up to a sequence number is known here.
+    /// Whether every record of a log up to `end` was either scanned or is known to be superseded.
     private func isKnown(_ end: Dot) -> Bool {
         end.sequence <= min(logs[end.author]?.scanned ?? 0, RuleLimits.purgedSequenceMax)
             && isSettled(end.author)

@@ -64,7 +64,8 @@ package struct KeyState: Sendable {
     ///
     /// In a register, the latest timestamp comes first. In a log, the entry that arrived here first
     /// does, because an attacker could manipulate any order by timestamp or hash. Counter cells
-    /// become their sum. Fields become one object, followed by the conflicting versions of fields.
+    /// (the writers' contributions) become their sum. Fields become one object, followed by the
+    /// conflicting versions of fields.
     package init(_ key: RecordKey, _ versions: [StoredVersion]) {
         (self.key, stored) = (key, versions)
         etag = EntityTag.of(versions.map(\.dot))
@@ -126,7 +127,8 @@ package struct KeyState: Sendable {
         versions.map(\.position).max() ?? .beginning
     }
 
-    /// One record for each write: its earliest attempt, so that a delayed one hides no later value.
+    /// Removes duplicates. A retried write has one record (an *attempt*) from each server that
+    /// applied it. The earliest is kept, so that a delayed attempt cannot hide a later value.
     private static func distinct(_ versions: [StoredVersion]) -> [StoredVersion] {
         var first: [IdempotentWrite: StoredVersion] = [:]
         let writes = versions.map { IdempotentWrite($0.record, $0.merge) }
@@ -182,7 +184,7 @@ package struct KeyState: Sendable {
     /// The entity tag, which is equal on nodes that hold the same versions.
     package let etag: String
 
-    /// The origin that all versions share, if any.
+    /// The label of the connector that wrote the key, if all versions carry the same label.
     package let origin: WriteOrigin?
 
     /// Nil unless the key has a value that will expire.

@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// Drops the oldest superseded records of the shares that exceed their quota.
 ///
-/// Superseded records are retained so that a revocation can restore them. A share (`UndoShare`)
-/// holds those with the same author and the same superseding node.
+/// Superseded records are retained so that a revoked server's overwrites can be undone. A *share*
+/// (`UndoShare`) is the group of such records with the same author and the same superseding node.
 struct HistoryTrim {
     private enum Phase {
         /// Waits for the oldest records of the shares. The payload is each share's excess.

@@ -2,7 +2,8 @@
 
 /// Calculates how many retained superseded records to delete when they exceed their capacity.
 ///
-/// The capacity is divided among the shares (see `UndoShare`) by max-min fairness.
+/// Superseded records are retained so that a revoked server's overwrites can be undone. A *share*
+/// holds those with the same writer and overwriter. Shares divide the capacity by max-min fairness.
 package enum Trim {
     /// The maximum number of records that one trim deletes from each `UndoClass`.
     package static let rowsMax = 2048

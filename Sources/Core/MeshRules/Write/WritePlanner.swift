@@ -3,7 +3,10 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Checks the conditions and limits of the writes to one scope, without changing anything.
+/// Checks the conditions and limits of the writes to one scope, without changing anything. A
+/// counter consists of *cells*, the records of each node's contribution. If a decrement must
+/// respect the *floor* of zero, the node needs *rights*: a part of the counter's value that it may
+/// subtract.
 struct WritePlanner {
     private let author: Author
     private let merge: MergeKind
@@ -11,7 +14,7 @@ struct WritePlanner {
     private let counters: CounterLimits
     private let succession: RightsSuccession
     private let spread: RightsSpread
-    /// The start of the lifetimes that the writes ask for.
+    /// The time from which each write's time to live is measured.
     var now: HybridTime = HybridTime(0)
 
     init(
@@ -57,7 +60,7 @@ struct WritePlanner {
                 if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
                     plan.byteCount += step.contents.reduce(0) { $0 + $1.expiryByteCount }
                 }
-                // No real record has this dot.
+                // The real dot is not assigned yet, so use a placeholder that no record has.
                 key.written = Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))
                 key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
             }
@@ -85,7 +88,7 @@ struct WritePlanner {
         return Set(writes.lazy.map(\.key)).count < writes.count
     }
 
-    /// Adds the rights that later writes lack to a shortage, so that they are requested together.
+    /// If a write lacks rights, adds what later writes lack, so that all are requested together.
     private func withFurtherNeeds(
         _ refusal: WriteRefusal, after index: Int, of part: RequestPart, in work: Workspace
     ) -> WriteRefusal {
@@ -117,7 +120,8 @@ struct WritePlanner {
             contextCount: min(entries, Context.entriesMax))
         switch merge {
         case .counter:
-            // The next cell absorbs those of this node's cells that are not full.
+            // Estimate the next cell's size. It merges those of this node's cells that are not
+            // full.
             let absorbed: [HeldVersion] = live.filter { version in
                 let generations: Int =
                     version.cell?.entries.count {

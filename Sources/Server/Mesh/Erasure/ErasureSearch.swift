@@ -10,7 +10,7 @@ internal import MeshStore
 struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
-    /// The most log positions that are listed only as a precaution.
+    /// The maximum number of cutoffs that are added only as a precaution (see `LogBounds`).
     private static let optionalBoundsMax = 64
 
     private let writer: StoreWriter
@@ -66,6 +66,7 @@ struct ErasureSearch {
             guard matches.keys > 0 || scope == forced else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: Erasure.cutoffsMax) }
             let misdated: [Dot] = try writer.purges.misdatedDots(in: scope)
+            // In the API, a "place" is a cutoff in a log, and "life" is the writer generation.
             matches.places = try bounds.list(heads, misdated: misdated).map {
                 ErasurePreview.Place(
                     node: $0.author.node.description,
@@ -108,7 +109,7 @@ struct ErasureSearch {
     /// Collects a cutoff for each writer's log. An erasure covers records up to a time or up to
     /// these cutoffs, so it also reaches records whose writer's clock was ahead.
     private struct LogBounds {
-        /// A version with a later timestamp may escape the erasure's time, and requires a cutoff.
+        /// A version stamped after this may be newer than the erasure, so it requires a cutoff.
         let lateAfter: UInt64
         private var required: [Author: UInt64] = [:]
         /// Logs that may hold superseded versions, whose timestamps are not at hand.
@@ -125,8 +126,9 @@ struct ErasureSearch {
         }
 
         /// - Parameters:
-        ///   - heads: Adds the writers' other generations, which no version vector names.
-        ///   - misdated: Expired entries of unknown keys, which only archives and backups hold.
+        ///   - heads: The ends of logs, to cover the same nodes' logs that no version vector names.
+        ///   - misdated: Expired log entries that were stamped in the future. Only archives and
+        ///     backups still hold them, so their keys are unknown and might match.
         func list(_ heads: [(log: LogName, head: LogHead)], misdated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.cutoffsMax else {
                 throw Problem(

@@ -7,7 +7,8 @@ internal import MeshRules
 internal import MeshStore
 
 /// Finds the sinks (connectors that export records to external systems) that may have exported a
-/// scope, and reads which erasures they have confirmed. An instance caches for one request.
+/// scope, and reads which erasures they have confirmed. A sink confirms erasures by writing a
+/// *receipt* record. An instance caches what it reads, so use it for only one request.
 final class ErasureSinks {
     struct Holder {
         let name: String
@@ -33,7 +34,7 @@ final class ErasureSinks {
         -> [Holder]
     {
         var holders: [Holder] = []
-        // Search the namespaces in which bridges keep their state. No sink exports its own.
+        // Search the bridges' state namespaces. A sink never exports its own state namespace.
         for namespace in try ConnectorRecord.namespaces(in: store)
         where namespace != scope.namespace {
             let home = Scope(namespace: namespace, audience: .site(site))

@@ -50,7 +50,7 @@ package final class ClientMonitor: Sendable {
         return facts
     }
 
-    /// Whether the host has a fault with an issue of its own, which makes other things fail too.
+    /// Whether a fault of the host, which is reported separately, would explain other failures.
     package var isHostFailing: Bool {
         store.suspension != nil || disk.watch.isFull || disk.lacksDescriptors
     }
@@ -82,7 +82,7 @@ package final class ClientMonitor: Sendable {
         state.withLock { $0.failingURL = failingURL }
     }
 
-    /// The text leaves this host, so it must not quote the settings.
+    /// The error is sent to other servers, so it must not quote the values of settings.
     package func note(settingsError: String?) {
         state.withLock { $0.settingsError = settingsError }
     }

@@ -8,9 +8,9 @@ internal import MeshTrust
 /// Lets a server of a sharded centre leave once other partitions (shards), its successors, together
 /// hold all of its data.
 ///
-/// Under load two digests are hardly ever equal, so log lengths are compared instead. Each scope
-/// needs a successor whose logs are at least as long as they were here after the last site was
-/// disconnected.
+/// Under load two servers' digests are hardly ever equal, so log lengths are compared instead. This
+/// server stops taking writes and notes the lengths of its logs. It then waits until each scope has
+/// a successor whose logs are at least that long. A partition is addressed by its site name.
 struct PartitionHandOver {
     /// The limit for each of the two waits. Both fit into the default timeout of `meshctl`.
     private static let timeout = Duration.seconds(20)
@@ -29,6 +29,7 @@ struct PartitionHandOver {
         try await transferMembers(to: try await awaitReplication(candidates))
         writer.refuseWrites(true)
         engine.post(.drain)
+        // These two calls only wait until the engine and the writer have handled their queues.
         _ = await engine.snapshot()
         _ = try await writer.ingest([])
         let successors = try await awaitReplication(candidates)
@@ -54,7 +55,7 @@ struct PartitionHandOver {
         range.isCovered(by: candidates.map(\.range))
     }
 
-    /// Waits until the successors hold everything that is here now.
+    /// Waits until the successors hold everything that this server holds now.
     ///
     /// - Returns: the successors that responded. Together they cover this server's range of sites.
     private func awaitReplication(_ candidates: [PartitionMap.Partition]) async throws

@@ -67,6 +67,7 @@ final class PageFile {
         let page = UnsafeRawBufferPointer(target)
         guard code == SQLITE_OK, case .pages(let monitor) = kind, !Self.isIntact(page, at: offset)
         else { return code }
+        // A concurrent rewrite of the page can tear a read, so retry before reporting corruption.
         let wasTorn = monitor.retryingBetweenRewrites {
             rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
         }
@@ -89,6 +90,7 @@ final class PageFile {
     func write(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
         willChange(Int(offset)..<Int(offset) + source.count)
         switch kind {
+        // A fenced database refuses writes, so that its files stay unchanged until their salvage.
         case .pages(let monitor) where monitor.isFenced: return SQLITE_IOERR
         case .log(let frames) where frames.monitor.isFenced: return SQLITE_IOERR
         case .pages where source.count == PageChecksum.pageByteCount:

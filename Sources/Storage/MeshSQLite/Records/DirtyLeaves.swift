@@ -6,7 +6,7 @@ internal import MeshStore
 
 /// Records in the table `dirty` which Merkle tree leaves have changed since they were hashed.
 ///
-/// Most writes fall in a leaf that is marked already, and a cache saves them the statement.
+/// Most writes fall in a leaf that is marked already, so a cache avoids repeating the `INSERT`.
 struct DirtyLeaves {
     private struct Leaf: Hashable {
         let log: LogKey

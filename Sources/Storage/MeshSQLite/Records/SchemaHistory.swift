@@ -105,7 +105,7 @@ package struct SchemaHistory: Sendable {
     func migrate(_ pool: DatabasePool, from found: Int) throws {
         if found == latest { return }
         if found == 0 { try pool.write { try create(version: Schema.baseline, in: $0) } }
-        // Dropping a B-tree that has a stale page could free the pages of another.
+        // Check first: dropping a B-tree with a stale page could free another B-tree's pages.
         if found != 0 { try pool.read(StructureCheck.atStart) }
         for (version, step) in zip(supported.dropFirst(), migrations) where version > found {
             do {

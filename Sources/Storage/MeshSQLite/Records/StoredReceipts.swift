@@ -15,7 +15,7 @@ enum StoredReceipts {
         static let isRun: UInt8 = 4
         static let hasValue: UInt8 = 8
         static let hasTag: UInt8 = 16
-        /// Introduces a `RequestTrace`, which precedes the receipts.
+        /// Introduces a `RequestTrace` (data for recognising retries), which precedes the receipts.
         static let isTrace: UInt8 = 32
         static let hasNumber: UInt8 = 64
         static let optionalFields: UInt8 = hasValue | hasTag | hasNumber
@@ -100,7 +100,7 @@ enum StoredReceipts {
                 guard count <= CommitHeader.recordsMax,
                     first.sequence <= Dot.sequenceMax - UInt64(count)
                 else { throw .invalid("receipt") }
-                // Bounded: by the guard.
+                // Bounded: the guard above keeps the sum at or below `Dot.sequenceMax`.
                 for sequence in first.sequence..<first.sequence + UInt64(count) {
                     let dot = Dot(author: first.author, sequence: sequence)
                     receipts.append(Receipt(dot: dot, live: [dot], isNew: isNew))

@@ -4,11 +4,11 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 
-/// The expiry timers, as a priority queue in the server's local `NoteStore`.
+/// The expiry timers, as a priority queue of notes (local key-value entries in `NoteStore`).
 ///
 /// Each key has one timer, and an entry in each of two indexes: one by the server's running time,
-/// and one by the confirmed wall clock. One more note holds the progress, which changes in the same
-/// transaction as the timers.
+/// and one by the wall-clock time that other servers have confirmed. One more note holds the
+/// progress, which changes in the same transaction as the timers.
 struct ExpiryQueue {
     /// The name of a timer's note.
     typealias ID = [UInt8]
@@ -19,7 +19,7 @@ struct ExpiryQueue {
     }
 
     struct Progress: Equatable {
-        /// See `ExpiryTime.running`.
+        /// How long this server has run, in milliseconds, summed over its restarts.
         var running: UInt64 = 0
         /// The timers reflect the change feed up to here.
         var position: FeedPosition = .beginning
@@ -62,7 +62,7 @@ struct ExpiryQueue {
     /// No timer wakes before this running time. It is nil if there are no timers.
     var nextWake: UInt64? { earliest[.running] }
 
-    /// Reads no disk.
+    /// Whether a timer may be due, judged without reading the disk.
     func mayHaveWoken(at time: ExpiryTime) -> Bool {
         earliest.contains { index, first in index.now(time).map { first <= $0 } ?? false }
     }
@@ -81,7 +81,7 @@ struct ExpiryQueue {
         return Progress(running: running, position: position, epoch: epoch)
     }
 
-    /// The progress goes first, so that `open` finishes an interrupted removal.
+    /// Deletes the progress note first. If `open` finds that note missing, it finishes the removal.
     mutating func removeAll() throws {
         while case let page = try notes.page(.expiry, from: Self.progressName, limit: 4096),
             !page.isEmpty

@@ -14,7 +14,7 @@ package final class PurgeState: Sendable {
     package enum Obstacle: Hashable, Sendable {
         /// No other server confirms the clock.
         case clock
-        /// This server is not known to support purge lists.
+        /// The server with this ID is not known to support purge lists.
         case outdated(NodeID)
         /// A list would not fit in a record.
         case overflow
@@ -25,7 +25,8 @@ package final class PurgeState: Sendable {
         /// A policy or a revocation, which may concern any scope.
         var affectsAll = true
         var audiences: Set<Audience> = []
-        /// The `_status` scopes in which a purge claim may have been written or answered.
+        /// The `_status` scopes in which a `PurgeClaim` (a request that the centre put records back
+        /// on its purge lists) may have been written or answered.
         var claims: Set<Scope> = []
 
         var isEmpty: Bool { !affectsAll && audiences.isEmpty && claims.isEmpty }
@@ -40,7 +41,7 @@ package final class PurgeState: Sendable {
 
     let pending = Mutex(PendingChanges())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
-    /// A revocation may have restored listed records in these scopes, so they need a sweep.
+    /// The scopes to purge again, because a revocation may have restored records on purge lists.
     let revokedScopes: Mutex<Set<Scope>> = Mutex([])
     let barriers: PurgeBarriers
     /// This grows whenever `erasures` changes.
@@ -71,7 +72,7 @@ package final class PurgeState: Sendable {
     /// The dropped namespaces, each with the policy that dropped it.
     var drops: [String: PolicyDocument] { policies.withLock { $0.drops } }
 
-    /// The newest policy that this server has ever held, which a log may have lost.
+    /// The newest policy that this server has ever held, even if its record has since been lost.
     func newestPolicy(of namespace: String) -> PolicyDocument? {
         policies.withLock { $0.newest[namespace] }
     }
@@ -79,7 +80,7 @@ package final class PurgeState: Sendable {
     /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
     package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
 
-    /// Whether a cursor lies before the horizon. One at the beginning has missed nothing.
+    /// Whether a cursor lies before the horizon. A cursor at the beginning has missed nothing.
     package func isBeforeHorizon(_ position: FeedPosition) -> Bool {
         position > .beginning && position < horizon
     }

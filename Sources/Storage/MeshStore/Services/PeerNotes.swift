@@ -29,7 +29,7 @@ package struct PeerNotes: Sendable {
 
     package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
 
-    /// Stores which node used a ticket, unless another node used it first.
+    /// Stores which node used an enrolment ticket, unless another node used it first.
     package func recordTicketUse(_ certificate: Certificate) throws {
         try notes.putIfAbsent(.ticket, certificate.ticket.serial, value: certificate.node.array)
     }

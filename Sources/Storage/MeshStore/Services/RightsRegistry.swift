@@ -9,10 +9,10 @@ internal import Synchronization
 
 /// Tracks which servers may use the rights to decrement bounded counters.
 ///
-/// Each server may decrement only by its share of a counter's value. This type holds the
+/// A server's *rights* are the part of a counter's value that it may subtract. This type holds the
 /// `RightsDirectory` for transactions, and stores the records that change it. A *release* lets
-/// another server use an absent one's share, and a *handover* moves a share between running
-/// servers.
+/// another server use an absent server's rights. A *handover* moves all of a server's rights (its
+/// *share*) between running servers, and a `ShareCustody` record names their current holder.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
@@ -36,7 +36,7 @@ package struct RightsRegistry: Sendable {
         return Set(scopes).sorted().filter { store.fleet.certificate.allows(.read, $0) }
     }
 
-    /// Counts the counters of this site, and the shared ones, in which some servers have a share.
+    /// Counts the counters that this site uses and to which the given servers have rights.
     ///
     /// - Parameters:
     ///   - groups: maps the short ID of each such server to its key in the result.
@@ -77,7 +77,8 @@ package struct RightsRegistry: Sendable {
                 try scopes.filter { try agreement.isEqual($0, in: index) == true }
             }
         }
-        // The policies are compared before they are read, so that none can arrive unnoticed.
+        // The basis is the system scopes that say which counters exist and who may decrement them.
+        // Compare it before reading the policies, so that no policy can arrive unnoticed.
         let basis: Set<Scope> = Set([NamespacePolicy.scope, scope].filter(session.mayShare))
         let equalBasis: Set<Scope> = try equal(among: basis)
         var sites: Set<String> = (session.sites ?? []).union([store.appSite])
@@ -129,6 +130,7 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Handovers
 
+    /// The total length of each node's logs in each counter scope.
     package func progress(of nodes: Set<NodeID>) throws -> ShareCustody.Progress {
         let scopes: [Scope] = try counterScopes(of: store.site)
         return try store.records.read { snapshot in

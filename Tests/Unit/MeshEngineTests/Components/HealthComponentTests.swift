@@ -56,11 +56,15 @@ import Testing
             clock.sendTime(to: link, now: now, &f.out)
             return f.effects().sent.map(\.message)
         }
+        // Both sites are ten minutes ahead of the centre. One site cannot outvote the centre's
+        // clock, but two can, and the centre then serves their time.
         #expect(timesServed(afterLinkFrom: "s1") == [])
         #expect(timesServed(afterLinkFrom: "s2") == [.clock(601_000 + UInt64(seconds) * 1000)])
     }
 
-    @Test func `wait for a linked centre for longer than the centre waits for a second site`() {
+    /// The centre may withhold its time while it waits for a second site to confirm it, so a site
+    /// must wait for longer than the centre does.
+    @Test func `wait 30 seconds for a linked centre's time before giving up the clock check`() {
         var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         var clock = ClockMonitor()
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)

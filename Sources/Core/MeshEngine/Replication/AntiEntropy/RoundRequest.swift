@@ -3,7 +3,7 @@
 internal import MeshCore
 
 /// Coalesces and rate-limits the requests for an early anti-entropy round. Every gap in a log
-/// causes one.
+/// causes such a request.
 struct RoundRequest {
     private var isOpen = false
     private var lastGranted: Instant?

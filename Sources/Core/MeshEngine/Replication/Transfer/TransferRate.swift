@@ -2,9 +2,9 @@
 
 package import MeshCore
 
-/// Measures how fast a peer stores a backlog, from the credit that it returns.
+/// Measures how fast a peer stores a backlog, from the flow-control credit that it returns.
 ///
-/// The rate of sending would mislead, because a whole window leaves at once.
+/// The rate of sending would mislead, because a whole flow-control window is sent in one burst.
 package struct TransferRate: Sendable {
     private typealias Sample = (records: UInt64, at: Instant)
 
