@@ -3,9 +3,10 @@
 package import MeshCore
 package import MeshReplication
 
-/// Disk work that the engine asks of its host. A name after a colon is the `Input` that responds.
+/// Disk work that the engine asks of its host. Where a case's comment ends in a name, such as
+/// `compared`, the host returns the result in the `Input` of that name.
 package enum StoreRequest: Sendable {
-    /// Takes an anti-entropy session one turn further, or begins it without a turn: `compared`.
+    /// Answers a peer's anti-entropy message, or begins a session if the turn is nil: `compared`.
     case compare(LinkID, SyncSession, SyncTurn?)
     /// Reads the next commits of a stream for a peer: `chunk`.
     case readStream(LinkID, StreamRequest)
@@ -25,7 +26,7 @@ package enum StoreRequest: Sendable {
     case escrowKey(LinkID, NodeID, Bytes32)
     /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
     case findEscrowedKey(LinkID, NodeID, Digest)
-    /// Finds the complete commit with a sequence number, or the log's last for 0: `commitFound`.
+    /// Finds the complete commit at a sequence number, where 0 means the last: `commitFound`.
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords

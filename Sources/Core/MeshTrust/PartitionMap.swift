@@ -6,7 +6,7 @@ package import MeshCore
 ///
 /// The centre can be sharded into partitions, each serving a range of the slots to which site names
 /// hash. Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
-/// nothing while it fills, and takes over when the last server of its predecessor has left.
+/// nothing while it copies its predecessor's records, and takes over once the predecessor has left.
 package struct PartitionMap: Equatable, Sendable {
     /// The central servers of one site.
     package struct Partition: Equatable, Sendable {
@@ -28,11 +28,11 @@ package struct PartitionMap: Equatable, Sendable {
     package let partitions: [Partition]
     /// All slots, ascending.
     package let shares: [Share]
-    /// Whether any member has a range grant.
+    /// Whether any current member was enrolled as a server of a partition.
     package let isPartitioned: Bool
 
     /// - Parameters:
-    ///   - tickets: of all central servers, including former ones, which date their partition.
+    ///   - tickets: of all central servers, even former ones. A partition is as old as its first.
     ///   - isMember: whether a server has neither left nor been revoked.
     package init(_ tickets: [NodeID: Ticket], isMember: (NodeID) -> Bool) {
         let sites = Dictionary(grouping: tickets, by: \.value.site)

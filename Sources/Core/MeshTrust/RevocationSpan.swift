@@ -46,7 +46,7 @@ extension Revocation {
         package let cutoffs: [Cutoff]
     }
 
-    /// Splits cutoffs among as many revocations as needed, and at least one.
+    /// Splits cutoffs (the last valid position of each log) among one or more revocations.
     ///
     /// - Parameter countMax: the maximum number of cutoffs per revocation.
     package static func parts(
@@ -58,7 +58,7 @@ extension Revocation {
         repeat {
             var count = min(remaining.count, countMax)
             while count > 1, !fits(reason: reason, cutoffs: Array(remaining.prefix(count))) {
-                count -= (count + 7) / 8
+                count -= (count + 7) / 8  // Try an eighth fewer, rounded up.
             }
             let taken = Array(remaining.prefix(count))
             remaining = remaining.dropFirst(count)

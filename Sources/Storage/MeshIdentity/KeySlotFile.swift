@@ -6,7 +6,8 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshTrust
 
-/// The file that lets a one-time code unlock a server whose records are encrypted at rest.
+/// The file that lets a one-time code unlock a server whose records are encrypted at rest. It holds
+/// a *slot*: the storage key, encrypted so that the code opens it.
 package struct KeySlotFile: Sendable {
     private let path: String
     private let node: NodeID

@@ -8,7 +8,8 @@ internal import MeshSQL
 
 /// Updates the tables of one namespace within a transaction. Call `finish` before it commits.
 struct IndexWriter {
-    /// The key of one statistics counter: a position in `IndexTables.allFields` and a `Cell.Shape`.
+    /// The key of one statistics counter: a position in `IndexTables.allFields`, and the kind of
+    /// JSON value found in that field (a `Cell.Shape`, such as null or list).
     private struct Tally: Hashable {
         let field: UInt8
         let shape: UInt8
@@ -23,7 +24,8 @@ struct IndexWriter {
         self.db = db
     }
 
-    /// Replaces a key's rows; nil removes them. Skips records for a namespace's former audience.
+    /// Replaces a key's rows; nil removes them. If the namespace's audience has changed, such as
+    /// from per-site to all sites, records that were written for the old audience are skipped.
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
         let rowKey: [SQLValue] = Self.rowKey(of: key, in: scope)

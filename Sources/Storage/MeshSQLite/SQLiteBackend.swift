@@ -37,6 +37,7 @@ package struct SQLiteBackend: StorageBackend {
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
                 markStore: request.markStore, suspension: request.writeRefusal)
+            // A copied directory must not reuse receipt numbers or overdraw bounded counters.
             store.identifyCopy(as: copy)
             CopyNote(store.reader).identify(origin: origin.establish(), isFirstStart: isFirstStart)
             return store

@@ -41,7 +41,8 @@ package struct StorageRequest: Sendable {
 package enum StorageEvent {
     case rebuildStarted(Corruption)
     case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
-    /// The file of the notes is corrupt. Unless its replacement failed, a new one is in use.
+    /// The file of the notes (local data that is not replicated, such as peer addresses) is
+    /// corrupt. A new file is in use, unless `keptRows` is a failure.
     case notesCorrupt(StoreError, keptRows: Result<Int, StoreError>)
 }
 
@@ -76,7 +77,7 @@ package protocol StorageMaintenance: Sendable {
     /// What recent rebuilds saved and lost.
     var journal: any RecoveryStatus { get }
 
-    /// Nil if the database's files belong to a database server.
+    /// Wipes the traces of deleted rows from the files. Nil if a database server owns the files.
     var residueRemoval: (any ResidueRemoval)? { get }
 
     /// Periodic upkeep, called about once a second.
@@ -101,7 +102,7 @@ extension NodeStorage {
     package func identityChanged() {}
 }
 
-/// What is still missing after a database was rebuilt.
+/// What is still missing after a rebuild. In the *refill*, peers send the lost records again.
 package protocol RecoveryStatus: Sendable {
     /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { get }
@@ -118,7 +119,7 @@ package protocol RecoveryStatus: Sendable {
     /// Lines for `meshctl status`.
     var warnings: [String] { get }
 
-    /// Forgets the losses that the operator has dismissed.
+    /// Forgets the losses if the operator has dismissed them by removing the journal file.
     func dismissIfRemoved()
 
     /// Records that peers have sent what they hold, and returns the newly confirmed losses.

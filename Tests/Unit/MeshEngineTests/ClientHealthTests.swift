@@ -49,7 +49,7 @@ private struct ClientHarness {
 /// failure. The tests feed request counts to `ClientFacts` in virtual time. An issue needs failures
 /// in six five-second intervals, and in at least 10 % of a client's reads or writes.
 @Suite struct ClientHealthTests {
-    @Test func `lasting refusals of writes show among many reads, and clear`() {
+    @Test func `refused writes are reported despite many good reads, until they stop`() {
         var harness = ClientHarness()
         let traffic = [Traffic(served: 1, failed: 1), Traffic(isWrite: false, served: 500)]
         #expect(harness.run(25, traffic) == [])
@@ -59,13 +59,13 @@ private struct ClientHarness {
         #expect(harness.run(5, traffic) == [])
     }
 
-    @Test func `a burst and a small share are no issue`() {
+    @Test func `neither a short burst of failures nor a 5 percent failure rate is reported`() {
         var harness = ClientHarness()
         #expect(harness.run(15, [Traffic(failed: 1000, cause: "busy")]) == [])
         #expect(harness.run(600, [Traffic(served: 19, failed: 1)]) == [])
     }
 
-    @Test func `keys that exist are an issue only if no write succeeds`() {
+    @Test func `writes refused because the key exists are reported only if all writes fail`() {
         var harness = ClientHarness()
         #expect(harness.run(60, [Traffic(served: 1, failed: 9, cause: "exists")]) == [])
         #expect(harness.run(30, [Traffic(failed: 9, cause: "exists")]) == [.requestsRefused])
@@ -117,14 +117,14 @@ private struct ClientHarness {
         #expect(harness.issues.first?.text(.token) == "till")
     }
 
-    @Test func `slow responses name a slow disk`() {
+    @Test func `slow responses are attributed to the disk if its syncs are slow`() {
         var harness = ClientHarness()
         #expect(harness.run(30, [Traffic(failed: 1, cause: nil)]) == [.requestsSlow])
         harness.facts.slowSync = .seconds(3)
         #expect(harness.issues.map { $0.text(.cause) } == ["disk"])
     }
 
-    @Test func `three close crashes are a loop until the server outlasts them`() {
+    @Test func `three crashes in quick succession are reported until the server stays up`() {
         var harness = ClientHarness()
         // These start times, in seconds, are too few, a day apart, or from a clock that went back.
         let harmless: [[UInt32]] = [
@@ -134,13 +134,17 @@ private struct ClientHarness {
             harness.facts.starts = starts
             #expect(harness.issues == [])
         }
+        // The issue ends after 50 seconds, which is as long as the last two runs together.
         harness.facts.starts = [0, 90_000, 90_025, 90_050]
         #expect(harness.run(45) == [.restarting])
         #expect(harness.run(5) == [])
+        // A long downtime does not prolong the issue: it lasts at most four times the shorter gap.
         harness.facts.starts = [0, 2, 4, 10_000]
         #expect(harness.issues == [])
     }
 
+    /// The arguments are the token's lifetime and its remaining days. The warning period is 30 days
+    /// or a third of the lifetime, whichever is less. Tokens for under a week get no warning.
     @Test(arguments: [
         (365, 31, false), (365, 29, true), (9, 4, false), (9, 2, true), (6, 1, false),
     ])

@@ -28,6 +28,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     {
         let request = RequestInfo(
             id: RequestInfo.id(of: "till-4/17"), index: 2, count: 3, isNew: true)
+        // The field's tag and length take 3 bytes.
         #expect(request.field.bytes.count + 3 == RequestInfo.fieldByteCount)
         #expect(RequestInfo(Extensions([request.field])) == request)
         #expect(RequestInfo(.none) == nil)
@@ -46,6 +47,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         let one = try record(context: 3)
         #expect(try Record(decoding: one.encoded) == one)
         let size = Record.size(key: 3, contentType: 10, body: 3, context: 3)
+        // The estimate may be up to 10 bytes too high for each of the 3 context entries.
         #expect((size - 3 * 10...size).contains(one.encoded.count))
     }
 
@@ -150,6 +152,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     @Test func `with a hash too many or too few is refused`() throws {
         let proof = CommitProof(allPresent: 8).dropping([3: ids(8)[3]])
         var bytes = proof.encoded
+        // Byte 1 is the number of hashes, which should be 1 for the one dropped record.
         bytes[1] = 2
         var more = WireReader(bytes + [UInt8](repeating: 0, count: 32))
         #expect(throws: WireError.invalid("proof")) { try CommitProof(from: &more, count: 8) }

@@ -41,7 +41,7 @@ import Testing
             for step in 0..<400 {
                 let (one, other) = (Int(random.next() % 4), Int(random.next() % 4))
                 let amount = Int64(1 + random.next() % 5)
-                // 0 adds stock, 1 transfers rights, 2 replicates a cell, and the rest sell.
+                // 0 adds, 1 transfers rights, 2 replicates a cell, and the rest subtract.
                 switch random.next() % 5 {
                 case 0:
                     servers[one].add(step, amount)
@@ -76,6 +76,7 @@ import Testing
     @Test func `go to the lower author if two servers applied the same increment`() {
         let both = [Server(1), Server(2)].sorted { $0.author < $1.author }
         var (one, other) = (both[0], both[1])
+        // Both servers apply the increment with ID 7, which adds 10.
         one.add(7, 10)
         other.add(7, 10)
         let rights = CounterRights(one.all + other.all)
@@ -108,6 +109,7 @@ import Testing
         let write = try write(1)
         let requests = write.holders.map { RightsSearch.Effect.request($0.shortID, write.message) }
         #expect(search.seek(write, now: start, distance: linked) == [requests[1]])
+        // `holderTimeout` is 200 ms.
         let early = start.advanced(by: .milliseconds(199))
         #expect(search.tick(now: early, distance: linked).isEmpty)
         let late = start.advanced(by: RightsSearch.holderTimeout)
@@ -134,6 +136,7 @@ import Testing
 
     @Test func `requests nothing if the reachable servers have too few rights`() throws {
         var search = RightsSearch()
+        // The two linked servers hold only 10 together.
         let message = RightsMessage(scope, try RecordKey("a"), amount: 11)
         let large = RightsSearch.WaitingWrite(number: 1, message, holders: try write(1).holders)
         #expect(search.seek(large, now: start, distance: linked) == [.complete(1, from: nil)])

@@ -19,6 +19,10 @@ private let namespaces: [String: NamespacePolicy] = [
 
 /// Acknowledged writes must survive a restore or a copy of a server, and deleted values must stay
 /// deleted. Opening a store with `memory` simulates a snapshot that includes the running process.
+///
+/// `till` is the restored site server. Without `memory`, it begins a new writer generation, which
+/// has its own log. The generation *inherits* the earlier logs as far as they are on the disk, so
+/// its writes supersede those records, but not the records that the restore lost.
 @Suite struct `A restored server` {
     private let mesh: TestMesh
     private let centre: Store
@@ -51,7 +55,7 @@ private let namespaces: [String: NamespacePolicy] = [
             atPath: mesh.path(identity) + name, toPath: mesh.path(identity))
     }
 
-    @Test func `keeps a write that it has lost as a sibling of a new one`() async throws {
+    @Test func `keeps both values if a key is written before and after the restore`() async throws {
         var till = try await open()
         till.close()
         try saveDisk(".kept")
@@ -174,6 +178,7 @@ private let namespaces: [String: NamespacePolicy] = [
 
     @Test func `loses nothing if a clock jump reveals the memory snapshot`() async throws {
         let till = try await reverted()
+        // A heartbeat from a minute ago makes the clock appear to have jumped at the next write.
         till.heartbeat(at: till.reader.milliseconds - 60_000)
         try await till.put(prices, "tea", "after")
         #expect(try await till.reconcile(with: centre) != nil)
@@ -210,6 +215,7 @@ private let namespaces: [String: NamespacePolicy] = [
     ) async throws {
         let till = try await open()
         let epoch = till.reader.epoch
+        // Feed positions are timestamps, so setting the clock back leaves them in the future.
         till.writer.correctClock(by: isSetBack ? 60_000 : -60_000)
         till.heartbeat(at: 0)
         try await till.put(prices, "tea", "1")

@@ -44,6 +44,7 @@ import Testing
         #expect(rows == [[1, 7, 8], [2, 7, 8]])
         let first = try #require(sqlite3_next_stmt(db.handle, nil))
         let prepared = Array(sequence(first: first) { sqlite3_next_stmt(db.handle, $0) })
+        // The cache holds at most 192 statements.
         #expect(prepared.count <= 192)
     }
 
@@ -62,6 +63,7 @@ import Testing
         #expect(throws: SQLError.self) {
             try pool.write { for _ in 0..<2 { try $0.run("INSERT INTO t VALUES(99)") } }
         }
+        // The 16 transactions added two rows each. Row 99 was rolled back with its duplicate.
         #expect(try pool.read { try $0.integer("SELECT max(n) FROM t") } == 32)
         pool.close()
         #expect(throws: SQLError.closed) { try pool.read { _ in } }

@@ -37,6 +37,7 @@ package struct SourceTable: Decodable, Sendable {
     let isOwned: Bool
     let isSchemaUsable: Bool
     let isReadable: Bool
+    /// Whether row-level security applies to the connected role.
     let hidesRows: Bool
     /// All but the generated columns, which the WAL omits.
     let columns: [Column]

@@ -26,7 +26,7 @@ struct FleetDelegations {
             as Problem
             where problem.status == 403
         {
-            // A token for content cannot list the shards, but sees the channels of all.
+            // A content token may not list the shards, but its channel list covers all of them.
             try await read(client, isHome: true)
             return
         }

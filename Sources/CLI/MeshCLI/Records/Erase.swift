@@ -195,6 +195,7 @@ struct Erase: AsyncParsableCommand {
         guard let scope = Scope(draft.matches.scope), scope.namespace == namespace,
             site.map({ scope.audience == .site($0) }) ?? true
         else { throw Failure("the server's preview names an unexpected scope") }
+        // In the API, `places` are positions in logs, and `life` is a writer generation.
         let dots = try draft.matches.places.map { position in
             guard let node = Hex.decode(position.node).flatMap({ NodeID($0) }),
                 let generation = UInt64(position.life, radix: 16)

@@ -4,7 +4,8 @@ import ArgumentParser
 import MeshAPI
 import MeshClient
 
-/// Manages rights: each server's share of a bounded counter, which it may subtract even offline.
+/// Manages rights: the amount that each server may subtract from a bounded counter, even offline.
+/// In the messages, to "sell with a floor" is to subtract without taking the counter below zero.
 struct RightsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rights",

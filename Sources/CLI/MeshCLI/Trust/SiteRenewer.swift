@@ -4,7 +4,8 @@ import FoundationEssentials
 import MeshClient
 import MeshX509
 
-/// Renews each site's TLS certificates as a `RenewalPolicy` decides, and collects the results.
+/// Renews each site's TLS certificates as a `RenewalPolicy` decides, and collects the results. The
+/// `original` is the certificate in a server's files; a renewal is a copy with a later expiry.
 struct SiteRenewer {
     static let header: [String] = ["SITE", "STATE", "EXPIRES", "SERVERS", "WAITING"]
 
@@ -17,6 +18,7 @@ struct SiteRenewer {
     private(set) var notices: [String] = []
     private(set) var failures: [String] = []
 
+    /// - Parameter isNamed: Whether the operator named the site on the command line.
     mutating func renew(_ site: TLSCertificatesView.Site, isNamed: Bool) async throws {
         for installed in certificates(of: site) {
             let (state, latest) = try await renew(installed, at: site)
@@ -49,7 +51,7 @@ struct SiteRenewer {
             )
             fallthrough
         case .keep:
-            // A renewal that starts after the revocation shows that an operator trusts the key.
+            // A revoked server may have the key. An operator who has renewed since accepts that.
             guard policy.revokedHolder(of: original, at: site) != nil,
                 let holder = policy.revokedHolder(of: latest, at: site)
             else {

@@ -96,6 +96,7 @@ package struct ServiceResponder: Sendable {
             })
         else { return [] }
         for record in answers { lastMulticast[record] = now }
+        // §6 asks for a delay of 20 to 120 ms. The node ID serves as the random number.
         let delay = Duration.milliseconds(20 + Int(service.node.array[0]) % 100)
         return [.multicast(DNSResponse.encode(answers, additional: additional), after: delay)]
     }
@@ -119,6 +120,7 @@ package struct ServiceResponder: Sendable {
     private func records(_ service: OfferedService) -> [DNSRecord] {
         let idPrefix = Self.idPrefix(ofID: service.node.description)
         // Server names are unique only within a mesh, and two meshes may share a segment.
+        // A DNS label has at most 63 bytes, of which the space takes one.
         let label = "\(service.server.prefix(62 - idPrefix.count)) \(idPrefix)"
         let instance = DNSName([label] + Self.type.labels)
         let host = DNSName(dotted: Self.host(of: service.node))

@@ -3,25 +3,27 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Learns from anti-entropy in which scopes of bounded counters this server has all that a peer
-/// had. A new or restored server needs that before it may decrement them.
+/// Watches anti-entropy to find the counter scopes in which this server has caught up with a peer.
+/// A new or restored server must catch up before it may decrement a bounded counter.
 ///
-/// Equal digests prove it. A busy peer is never equal, so it also suffices to store everything that
-/// it sent in two consecutive rounds. In a single round, a read at the peer could have failed.
+/// Equal digests prove that a scope has caught up, but a busy peer's digests never match. Two
+/// consecutive *clean* rounds, in which everything that the peer sent was stored, therefore suffice
+/// too. One clean round is not enough, because a read at the peer could have failed.
 struct CounterEvidence {
     private struct Round {
         let node: NodeID
         let isCentral: Bool
-        /// The scopes for which the previous round counted.
+        /// The scopes in which the previous round was clean.
         let earlier: Set<Scope>
-        /// The scopes in which a log was skipped, or a commit was not simply stored.
+        /// The scopes with a skipped log, a refused or deferred commit, a gap, a fork, or a summary
+        /// (a log that only lists its node's earlier writer generations).
         var incomplete: Set<Scope>
         /// The scopes that are complete once all that the peer sends in this round is stored.
         var streamed: Set<Scope> = []
         var received: Set<LogName> = []
         var sent: [Scope] = []
         var hasEnded: Bool = false
-        /// The scopes for which this round counts; nil until it has ended.
+        /// The scopes in which this round was clean; nil until it has ended.
         var stored: Set<Scope>?
     }
 

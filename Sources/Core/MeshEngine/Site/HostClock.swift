@@ -24,7 +24,7 @@ struct HostClock {
 
     /// Records a reading of the wall clock, in milliseconds since 1970.
     ///
-    /// - Returns: whether the clock has jumped, which invalidates the offsets measured so far.
+    /// - Returns: whether the clock has jumped by over 10 s, which invalidates measured offsets.
     mutating func update(_ wall: UInt64, now: Instant) -> Bool {
         defer { lastReading = (wall, now) }
         let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
@@ -59,7 +59,8 @@ struct HostClock {
         return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero
     }
 
-    /// How far most of at least two peers are ahead of this host's clock; nil if they are not.
+    /// The peers' median offset from this host's clock. Returns nil unless there are at least two
+    /// peers, and most of them disagree with this host.
     private static func error(by offsets: [Duration]) -> Duration? {
         let sorted = offsets.sorted()
         let disagreeing = sorted.count { !agrees($0) }

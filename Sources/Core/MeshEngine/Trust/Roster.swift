@@ -115,7 +115,8 @@ struct Roster {
     ) {
         let (node, ticket) = (certificate.node, certificate.ticket)
         if isRevoked(node) { return membership.revoke(node, now: now) }
-        // An identity without read grants only signs converted records. It never runs.
+        // An identity without read grants only signs records migrated from an older schema. No
+        // server runs with it.
         guard ticket.grants.contains(where: { $0.verb == .read }) else {
             return membership.retire(node, now: now)
         }
@@ -169,7 +170,7 @@ struct Roster {
             tickets.release(revocation.node)
             expel(revocation.node, by: revocation, links: links, from: &membership, now: now, &out)
         }
-        // A node that has presented a later ticket remains a member by that one.
+        // A node stays a member if it has a newer enrolment ticket than the revoked ones.
         for node in tickets.revoke(revocation).sorted()
         where !names.hasNewer(node, than: revocation.serials) {
             expel(node, by: revocation, links: links, from: &membership, now: now, &out)

@@ -78,7 +78,7 @@ package struct ServerReport: Hashable, Sendable {
         package var unsent: PendingRecords?
         /// The highest wire version that the server supports; nil before wire version 3.
         package var wireVersion: UInt8?
-        /// Whether it needs no third server to relay the reports of other partitions.
+        /// Whether the server asks its peers not to forward the reports of other central shards.
         package var declinesRelay: Bool = false
         /// When its TLS certificate expires, in seconds since 1970; nil without TLS.
         package var certificateExpiry: UInt64?
@@ -112,8 +112,8 @@ package struct ServerReport: Hashable, Sendable {
 
     /// The maximum number of scopes in a report. A central server has the scopes of all sites.
     package static let scopesMax = 64
-    /// Entries of the scope list that carry the optional fields. Released servers reject any
-    /// added field, but relay these and ignore them like every reserved scope.
+    /// The optional fields are encoded as the record counts of these made-up scopes. Older releases
+    /// would reject a new field, but they relay and otherwise ignore a reserved scope.
     package static let reservedScopes = 7
     private static let backup = Scope(namespace: "_backup", audience: .all)
     private static let tls = Scope(namespace: "_tls", audience: .all)

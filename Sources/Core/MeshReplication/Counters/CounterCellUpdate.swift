@@ -3,6 +3,10 @@
 package import MeshCore
 
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
+///
+/// A cell has an entry per writer generation. An entry *lists* increments by ID, so that a retry
+/// that two nodes applied counts once: `recent` has the latest increments, and `shared` has older
+/// ones that are listed elsewhere too. *Rights* are the amount that a node may subtract.
 extension CounterCell {
     package struct Authored: Sendable {
         package let author: Author
@@ -15,9 +19,9 @@ extension CounterCell {
 
     /// Returns the cell that a node writes to apply one more increment.
     ///
-    /// The new cell absorbs the node's live cells. A cell stays live beside it only if it comes
-    /// from a fork, makes claims about the current generation without being written by it, or does
-    /// not fit.
+    /// The node's live cells are merged into the new cell. A cell stays separate only if it comes
+    /// from a fork, has a state of the current generation that another generation wrote, or would
+    /// make the new cell exceed its limits.
     ///
     /// - Parameters:
     ///   - receiver: Rights to give to another node. The increment's amount is then zero.
@@ -59,7 +63,7 @@ extension CounterCell {
             entry = joined.entries.remove(at: index)
         }
         entry.count += 1
-        // Bounded: totals and amounts are below 2^53.
+        // Bounded: totals and amounts are below 2^53, so their sum fits in 64 bits.
         entry.total += increment.amount
         entry.recent.append(increment)
         if let receiver { entry.transfer(receiver) }
@@ -214,7 +218,7 @@ extension CounterCell.Entry {
     mutating func transfer(_ more: CounterCell.Transfer) {
         if let index = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
             // A cell whose total exceeds `amountMax` is invalid and is never written.
-            // Bounded: both are below 2^53.
+            // Bounded: both amounts are below 2^53, so their sum fits in 64 bits.
             transfers[index].amount += more.amount
         } else {
             transfers.append(more)

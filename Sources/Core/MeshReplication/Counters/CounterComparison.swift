@@ -11,7 +11,7 @@ package struct CounterComparison: Sendable {
     package let counters: Set<Scope>
     /// The system scopes that say which counters exist and which servers may decrement them.
     private let basis: Set<Scope>
-    /// The scopes in which this server has all that the peer had.
+    /// The scopes in which this server has caught up with the peer.
     package var complete: Set<Scope>
     /// The scopes that are complete once the streams of this round are stored.
     package var streamed: Set<Scope> = []
@@ -25,8 +25,8 @@ package struct CounterComparison: Sendable {
     /// The scopes for which `confirms` is true.
     package var confirmed: Set<Scope?> { Set<Scope?>(counters.map { $0 } + [nil]).filter(confirms) }
 
-    /// Whether this server has caught up with the peer in a scope, or in all of them for nil. A
-    /// peer outside a group has nothing of that group's scopes.
+    /// Whether this server has caught up with the peer in a scope, or in all scopes for nil. A site
+    /// group's scope needs no catching up if the peer is outside the group, and so cannot store it.
     package func confirms(_ scope: Scope?) -> Bool {
         guard complete.isSuperset(of: basis) else { return false }
         guard let scope else { return complete.isSuperset(of: counters) }

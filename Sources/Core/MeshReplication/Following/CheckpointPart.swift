@@ -6,9 +6,10 @@ internal import MeshCrypto
 extension Checkpoint {
     /// A hash bucket of completely delivered logs, represented by their count and a checksum.
     ///
-    /// Listing a log takes 19 bytes, so a checkpoint can list about 200. Beyond that, it lists only
-    /// those that may still grow. The next server has the others too, and identifies them by the
-    /// checksum, even if it has a few more.
+    /// A checkpoint lets a change feed consumer resume at another server. Listing a log takes 19
+    /// bytes, so about 200 fit. Beyond that, only logs that may still grow are listed, and the rest
+    /// go into parts. The other server searches its own logs for the subset with a part's count and
+    /// checksum, which works even if it has a few additional logs.
     struct Part: Hashable, Sendable {
         /// Bounds the subset search in `pick`.
         static let logsMax = 64

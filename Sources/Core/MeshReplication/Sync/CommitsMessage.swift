@@ -37,7 +37,7 @@ package struct CommitsMessage: Hashable, Sendable {
     ///
     /// Lag is a difference of frontiers, so the superseded records that a run omits count too.
     package var userRecordCount: UInt64 {
-        // Bounded: the lesser is subtracted.
+        // Bounded: `min` is at most `through`, so the difference cannot be negative.
         scope.isBuiltIn ? 0 : max(recordCount, through - min(after, through))
     }
 
@@ -100,7 +100,7 @@ package struct CommitsMessage: Hashable, Sendable {
         guard through == after || (through > after && last.header.last == through) else {
             throw .invalid("end of the run")
         }
-        // A log's first commit has the lineage, so it is required even without live records.
+        // A run from 0 needs the first commit, whose header lists the node's earlier generations.
         guard after > 0 || through == after || first.header.first == 1 else {
             throw .invalid("beginning of the log")
         }

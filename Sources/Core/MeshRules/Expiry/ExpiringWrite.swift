@@ -13,12 +13,13 @@ extension PartialWrite {
         return write
     }
 
+    /// The size of the extensions. `automatic` has no content, only 3 bytes of tag and length.
     var expiryByteCount: Int {
         (lifetime == nil ? 0 : Lifetime.fieldByteCount) + (isAutomatic ? 3 : 0)
     }
 
-    /// An automatic record omits the request's idempotency key, because peers would take its
-    /// inherited timestamp for the time of the request.
+    /// An automatic record omits the request's idempotency key. The record keeps an older version's
+    /// timestamp, which peers would mistake for the time of the request.
     func extensions(ofRequest request: Extensions) -> Extensions {
         var all: Extensions = request
         if isAutomatic {

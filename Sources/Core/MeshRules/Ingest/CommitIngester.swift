@@ -6,8 +6,13 @@ internal import MeshTrust
 
 /// Takes a peer's message through validation, fork resolution and merging, and advances the log.
 ///
-/// This is the only way in for records of other nodes. A message is either a *run*, which extends a
-/// log past its frontier, or a *fill*, which supplies commits behind the frontier.
+/// This is the only way in for records of other nodes. A log's *frontier* is the sequence number up
+/// to which this node knows it. A message is either a *run*, which extends a log past its frontier,
+/// or a *fill*, which supplies commits behind the frontier.
+///
+/// A node has a log per scope and writer generation, and its logs in one scope are a *family*. A
+/// log's first commit has its *lineage*: the earlier logs whose records its writes supersede. A
+/// record's causal *context* names the other versions that it supersedes.
 struct CommitIngester {
     private let context: RuleContext
     private let validator: CommitValidator
@@ -27,7 +32,7 @@ struct CommitIngester {
         gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
 
-    /// Adds what `ingest` reads.
+    /// Adds the rows that must be loaded before `ingest` runs.
     static func addReads(
         of message: CommitsMessage, records: [[Record]], context: RuleContext,
         to reads: inout ReadSet
@@ -122,8 +127,9 @@ struct CommitIngester {
         {
             // A fill of bare headers does not show that anything is missing here.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
-            // A run from the middle of an unknown log proves nothing yet. The first commit may
-            // never arrive, and only it shows what a context with this generation supersedes.
+            // Keep no header of a run from the middle of an unknown log. That would admit contexts
+            // that name the log, but what they supersede depends on its lineage, and the first
+            // commit may never arrive.
             if !message.isRun || head.provenTo > 0 {
                 keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
             }
@@ -176,9 +182,9 @@ struct CommitIngester {
         return certificates
     }
 
-    /// A run skips the commits behind the frontier, unless a lineage summary covers its log. Such a
-    /// log may be left out of the digests here, so anti-entropy would never compare its records.
-    /// Its runs are therefore handled like fills.
+    /// A run skips the commits behind the frontier, unless its log is in a summary (a node's list
+    /// of old logs that may be dropped). Such a log may be left out of this node's digests, so
+    /// anti-entropy would never compare its records. Its runs are therefore handled like fills.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
         message.isRun
             && !work.generations(in: message.scope).isSummarised(message.author, through: 1)

@@ -2,11 +2,11 @@
 
 internal import MeshCore
 
-/// Dates the positions of a feed that is ahead of the clock.
+/// Estimates the age of change feed positions that lie in the future.
 ///
-/// Positions follow the clock but never decrease. After a clock that was far ahead is corrected,
-/// they only count changes, perhaps for years. Samples of the feed's end then give a lower bound
-/// for the age of a position.
+/// A position is normally the time of its change, but positions never decrease. If the clock was
+/// far ahead and is corrected, they only count changes until it catches up, perhaps for years.
+/// Samples of the feed's last position then give a lower bound for the age of any position.
 package struct FeedTimeline: Hashable, Sendable {
     private struct Sample: Hashable {
         let end: FeedPosition
@@ -19,7 +19,7 @@ package struct FeedTimeline: Hashable, Sendable {
     /// The oldest first.
     private var samples: [Sample] = []
 
-    /// Unreadable samples are dropped, which makes positions younger.
+    /// Unreadable samples are dropped, so ages can only be underestimated.
     package init(decoding bytes: [UInt8]?) {
         var reader = WireReader(bytes ?? [])
         while let at = try? reader.u64(), let text = try? reader.short(),

@@ -26,8 +26,8 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
 
 /// The superseded records of one class that have the same author and the same superseding node.
 ///
-/// When a class is full, its largest shares are trimmed. So two compromised servers that keep
-/// overwriting each other evict only their own history, and nothing of a pair below its fair share.
+/// When a class is full, its largest shares are trimmed. Two compromised servers that keep
+/// overwriting each other thus evict their own history, and not that of pairs that use less space.
 /// Writer generations are ignored, because a node can begin any number of them.
 package struct UndoShare: Hashable, Sendable {
     package let undo: UndoClass

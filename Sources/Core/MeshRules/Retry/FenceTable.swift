@@ -6,15 +6,15 @@ package import MeshReplication
 /// Stores fences. A fence is a server's promise never to apply a request, which lets another server
 /// refuse that request for good.
 ///
-/// Fences are stored among the neighbours' idempotency entries, whose limit they share. Fences and
-/// writes run in the same serial transactions, so a server either applies a request or confirms its
-/// fence, whichever comes first.
+/// A fence is stored as an idempotency entry, marked with `!`, and counts towards the limit on
+/// entries for other servers' requests. Fences and writes run in the same serial transactions, so a
+/// server either applies a request or confirms its fence, whichever comes first.
 enum FenceTable {
     static func entryName(_ request: [UInt8], _ fingerprint: RequestFingerprint) -> String {
         IdempotencyEntry.neighbourPrefix + "!" + Hex.encode(request + fingerprint.field.bytes)
     }
 
-    /// Adds what `store` reads.
+    /// Adds the entries that must be loaded before `store(_:missing:in:)` runs.
     static func addReads(of fence: RequestFence, to reads: inout ReadSet) {
         reads.idempotency.formUnion(attemptNames(of: fence))
         reads.idempotency.insert(entryName(fence.requestID, fence.fingerprint))

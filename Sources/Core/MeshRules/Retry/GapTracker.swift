@@ -6,8 +6,10 @@ internal import MeshTrust
 
 /// Opens, closes and stores `HistoryGaps` as runs (consecutive commits) of neighbours' logs arrive.
 ///
-/// To detect an increment that two servers applied, a node must see every version of its
-/// neighbour's counter cell. A relay may skip superseded versions, which the author then resends.
+/// A neighbour is a server to which this server's clients may fail over. Its *cell* is its record
+/// in a counter, which lists its recent increments. To detect an increment that both servers
+/// applied, this server must see every version of that cell. A relay may skip superseded versions,
+/// which leaves a *gap* in the log until the author resends them.
 struct GapTracker {
     private(set) var current: HistoryGaps
     private let isNewOrRestored: Bool
@@ -43,7 +45,7 @@ struct GapTracker {
         return true
     }
 
-    /// Looks for retries in the commits of an author's run that lie in a gap. None is stored.
+    /// Looks for duplicate increments in the commits resent for a gap, without storing the commits.
     ///
     /// - Returns: Whether the run reached into a gap.
     mutating func backfill(

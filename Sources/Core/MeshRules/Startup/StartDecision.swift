@@ -28,7 +28,7 @@ package struct StoredStart: Sendable {
     }
 }
 
-/// A store's progress (see `StoredStart`), which a process leaves in RAM for its successor.
+/// How far a process has written, kept in memory that outlives the process but not a reboot.
 ///
 /// A power loss erases the mark, and a restored disk is behind it. So if the store matches the
 /// mark, it has everything that the previous process wrote.
@@ -64,8 +64,8 @@ package struct StartDecision: Hashable, Sendable {
     /// Continues the previous writer generation, and so its logs, only if the store matches `mark`.
     ///
     /// Otherwise writes may have been lost, and a new generation keeps their sequence numbers from
-    /// being reused. A snapshot that includes memory passes this check, just as a process that was
-    /// running in it would continue. Every start begins a new feed epoch.
+    /// being reused. The check cannot detect a VM snapshot that includes memory, because the mark
+    /// is restored with the disk. Every start begins a new feed epoch.
     ///
     /// - Parameters:
     ///   - stored: Nil for an empty store.
@@ -91,8 +91,8 @@ package struct StartDecision: Hashable, Sendable {
         incarnation = Self.nextIncarnation(stored?.incarnation, wall: wall, nonce: nonce)
     }
 
-    /// A node that lost its store does not know how often it has started, so it uses the clock's
-    /// seconds, which exceed any such count. If the clock is wrong, peers report the higher number.
+    /// The start number must exceed all earlier ones, even if the store was lost, so it is at least
+    /// the Unix time. If the clock is wrong too, peers tell the node its earlier, higher number.
     private static func nextIncarnation(
         _ last: Incarnation?, wall: UInt64, nonce: UInt32
     ) -> Incarnation {

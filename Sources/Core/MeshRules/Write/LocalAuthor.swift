@@ -6,7 +6,8 @@ internal import MeshReplication
 
 /// This node as the author of records: its writer generation, its hybrid clock and its feed epoch.
 ///
-/// Each generation has its own logs, so beginning one rules out the reuse of a sequence number.
+/// Each generation has its own logs, so beginning one rules out the reuse of a sequence number. A
+/// generation normally *inherits* the node's earlier logs: its writes supersede their records.
 /// While commits may be open, change the generation through `LogWriter`, which signs them first.
 struct LocalAuthor {
     /// The node in the generation in which the transaction began.
@@ -16,7 +17,7 @@ struct LocalAuthor {
     private(set) var stamp: HybridTime
     /// The feed epoch that began in this transaction, if any.
     private(set) var newEpoch: [UInt8]?
-    /// Whether the generation was begun to rewrite the losers of a fork, and so inherits nothing.
+    /// Whether the generation exists to rewrite records that a fork discarded. It inherits nothing.
     private(set) var isInRescueGeneration: Bool = false
 
     private let spareGeneration: WriterGeneration

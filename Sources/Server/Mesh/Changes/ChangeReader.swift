@@ -12,7 +12,7 @@ package struct ChangeReader: Sendable {
     /// The store's count of corrupt reads when this run of pages began. It shows whether corruption
     /// may have hidden records that the next checkpoint would cover.
     var corruptReads: Int?
-    /// Whether a checkpoint follows when the feed has caught up. Every record sets this.
+    /// Whether to send a checkpoint once the feed has caught up. Returning any record sets this.
     package var owesCheckpoint: Bool = true
 
     /// Reads the next page from the database.

@@ -8,6 +8,7 @@ internal import MeshRules
 internal import MeshStore
 
 /// Converts the store's change feed into the events and resumable progress of `POST /v1/changes`.
+/// In the API, a `Place` is a position in a log, and `life` is a writer generation.
 package struct FeedPager: Sendable {
     package var connection: FeedConnection
     let purging: PurgeState
@@ -100,7 +101,7 @@ extension FeedEvent {
             deleted = version?.record.kind != .put
             expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.endMilliseconds) }
             if state.hasExpired { removal = Removal.expired.rawValue }
-            // A key without a version has no known merge kind. Only a log can be ruled out.
+            // Without a version the merge kind is unknown. It cannot be `log`, so use `register`.
             merge = (version?.merge ?? .register).name
             guard let version else { return }
             set(version.dot)

@@ -17,7 +17,7 @@ internal import Synchronization
 /// I/O delay neither links nor records.
 ///
 /// It passes the node's events to `ContentWorker`, and performs the effects that finish later:
-/// sending messages, writing records and running the probe.
+/// sending messages, writing records and running the probe (a release's health check command).
 final class ContentQueue: Sendable {
     struct Dependencies: Sendable {
         let connection: @Sendable (UInt64) -> LinkConnection?
@@ -274,7 +274,7 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// Rereads the records, of which a revocation may have removed some. A burst shares one read.
+    /// Rereads the records, because a revocation may have removed some. Queued calls are coalesced.
     func reloadRecords() {
         if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in

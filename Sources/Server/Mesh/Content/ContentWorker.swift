@@ -104,7 +104,7 @@ struct ContentWorker {
     }
 
     func isWithinHours(_ local: String) -> Bool {
-        settings.allowsDownload(at: String(local.suffix(5)))
+        settings.allowsDownload(at: String(local.suffix(5)))  // The local time ends in `HH:MM`.
     }
 
     private mutating func measureDownloads() {
@@ -270,7 +270,7 @@ struct ContentWorker {
 
     // MARK: Repair and eviction
 
-    /// Repairs a tree from this disk, or else from peers. Damaged files are not served meanwhile.
+    /// Repairs a release's files from this disk or from peers. Damaged files are not served.
     ///
     /// - Parameter suspects: the files that a request found damaged.
     mutating func repair(_ manifest: Digest, suspects: Set<Int> = []) {

@@ -11,9 +11,10 @@ internal import MeshTrust
 
 /// The garbage collector for files. It runs on a reader thread.
 ///
-/// A file is a head record that refers to a copy of its content, which is a marker record and chunk
-/// records. The collector deletes orphans (copies without a head) after a grace period. It also
-/// recovers the content of bare heads, which a revocation revived after their copy was deleted.
+/// A file is a *head* record that refers to a *copy* of its content: a marker record and chunk
+/// records. The collector deletes *orphans* (copies without a head) after a grace period. It also
+/// recovers the content of *bare heads* (heads without a copy). Those appear when the server that
+/// deleted or replaced a file is revoked, which brings the old head back.
 struct FileCollector: Sendable {
     /// What a round has left to do in a scope, and when it first saw each copy in that state.
     private struct PendingCopies {

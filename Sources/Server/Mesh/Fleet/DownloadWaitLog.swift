@@ -8,7 +8,7 @@ internal import MeshStore
 struct DownloadWaitLog: Sendable {
     private static let name: [UInt8] = Array("waits".utf8)
 
-    /// The channels that have missed `content.hours`.
+    /// The channels whose download has waited for more than a day, and so has missed a window.
     private(set) var overdue: Set<String> = []
     private var stored: [String: DownloadWait]?
 

@@ -54,7 +54,7 @@ struct HandOverReceiver: Sendable {
     let engine: EngineHandle
     let departure: DepartureState
 
-    /// The scopes of which this server holds at least as much, with no corrupt record.
+    /// The scopes in which this server has each log at least as far as `wanted`, and undamaged.
     func replicatedScopes(of wanted: [ScopeFrontiers]) throws -> [String] {
         try requireStaying()
         let scopes = Set(wanted.compactMap { Scope($0.scope) })

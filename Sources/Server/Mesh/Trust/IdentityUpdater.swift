@@ -9,7 +9,7 @@ internal import MeshTrust
 ///
 /// Only a new process uses them, because everything that was verified has to be verified again.
 struct IdentityUpdater: Sendable {
-    /// A change that was new here, and is saved.
+    /// A change that this server did not have before, and has now saved.
     struct Adoption {
         /// Whether the store has a standby, which would use the change if it took over.
         let reachesStandby: Bool
@@ -102,7 +102,7 @@ struct IdentityUpdater: Sendable {
         }
     }
 
-    /// Writes a file in the background. Peers repeat what is dropped when they link again.
+    /// Queues a file write. A full queue drops it; peers resend the data when they reconnect.
     func write(_ work: @escaping @Sendable () -> Void) {
         if !files.add(work) { counters.count(.fileOverLimit) }
     }

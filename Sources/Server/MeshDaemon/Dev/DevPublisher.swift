@@ -48,6 +48,7 @@ struct DevPublisher {
             signers: [SigningKey(seed: seed)])
         var encoded = WireWriter()
         delegation.encode(to: &encoded)
+        // `meshctl` expects these file names. The "charter" is the delegation.
         let files: [String: [UInt8]] = [
             "publish-\(channel)-1-1.key": key.seed.array, "charter-\(channel)": encoded.bytes,
         ]

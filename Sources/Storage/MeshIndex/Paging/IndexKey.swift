@@ -7,10 +7,10 @@ internal import MeshSQL
 /// It is an ordinary SQLite index, so every server version maintains it and drops it with its
 /// table.
 struct IndexKey: Sendable {
-    /// True of every row. SQLite considers a partial index only for statements that repeat its
-    /// condition, so composite indexes change no other plan, such as those of the SQL route.
+    /// A condition that every row meets. SQLite uses a partial index only for statements that
+    /// repeat its condition, so the index cannot change the plans of others, such as clients' SQL.
     static let predicate = "entry >= 0"
-    /// SQLite sorts a new index in memory, because a temporary file would escape erasure.
+    /// A new index is sorted in memory, because erasing a key could not wipe a temporary file.
     private static let sortBytesMax = 32 << 20
     private static let sortBytesPerRow = 40
 

@@ -6,8 +6,8 @@ internal import MeshStore
 
 /// Caches the primary keys of the live records of recently overwritten keys.
 ///
-/// Under a long snapshot the index `record_key` keeps an entry for every superseded record, so a
-/// lookup of a busy counter would get slower with each increment. One by primary key does not.
+/// While a PostgreSQL snapshot stays open, the index `record_key` keeps every superseded record, so
+/// finding a busy counter there slows down with each increment. A primary key lookup stays fast.
 struct LiveRecordCache: Sendable {
     private struct Key: Hashable {
         let scope: Scope

@@ -6,15 +6,15 @@ internal import MeshCrypto
 /// Holds the newest values of log heads (`log`) and record counts (`tally`) while a long snapshot
 /// is open.
 ///
-/// PostgreSQL then keeps every version of a row, and an update visits all versions of its key. An
-/// overlay entry is a row of the metadata table `mark` whose name ends in the ID of the writing
-/// transaction, so a backward index scan meets the current version first. A row has at most one
-/// entry.
+/// During such a snapshot PostgreSQL keeps every version of a row, and each update has to visit
+/// them all, so updates get ever slower. The new value therefore goes into an *entry*: a row of the
+/// metadata table `mark` whose name ends in the ID of the writing transaction. A backward index
+/// scan meets its current version first. A row of `log` or `tally` has at most one entry.
 ///
 /// The metadata row `overlay` holds the prefix of all entries. Without it there are none.
 struct Overlay {
-    /// The overlay adds this to `lease_seconds`. Release 0.2.0 would read outdated rows, and this
-    /// makes it wait instead of taking over.
+    /// Added to `lease_seconds` while an overlay exists. A standby of release 0.2.0 would ignore
+    /// the overlay and read outdated rows, so the huge lease keeps it from taking over.
     static let leaseFlag: Int = 1 << 32
 
     let transaction: Transaction
@@ -71,6 +71,7 @@ struct Overlay {
         switch table {
         case "log": logs
         case "tally": liveCounts
+        // `0` follows `/` in ASCII, so this omits `overlay` and all names under `overlay/`.
         case "mark": "(SELECT * FROM holdfast.mark WHERE name < 'overlay' OR name >= 'overlay0')"
         default: "holdfast.\(identifier: table)"
         }

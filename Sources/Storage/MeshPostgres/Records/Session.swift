@@ -13,7 +13,7 @@ final class Session {
     let mesh: MeshID
     private let cipher: StorageCipher?
     var corruptItems: Set<CorruptItem> = []
-    /// Newer values of busy rows, kept apart during long snapshots. Nil if there are none.
+    /// Log heads and record counts that are newer than their table rows; nil if there are none.
     var overlay: Overlay?
 
     init(_ transaction: Transaction, trust: TrustDirectory, cipher: StorageCipher?) {
@@ -94,7 +94,7 @@ extension SQL {
         """
     }
 
-    /// All writer generations of a node lie between the authors `low` and `high`.
+    /// A family is all logs of one node in one scope. Their authors lie between `low` and `high`.
     static func batch(_ families: [LogFamilyID]) -> SQL {
         """
         unnest(\(each: families.map(\.scope)),

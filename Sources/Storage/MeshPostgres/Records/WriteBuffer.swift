@@ -5,7 +5,8 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Buffers the frequent writes to tables other than `record`, and sends one statement per table.
+/// Buffers the frequent writes to tables other than `record`, and sends one statement per table. In
+/// SQL, `batch` holds commits, `tally` holds record counts, and `arrival` is a feed position.
 struct WriteBuffer {
     struct Notice: Hashable {
         let scope: Scope

@@ -10,7 +10,7 @@ internal import MeshStore
 struct Ballast {
     /// This is many times what one start needs.
     static let byteCount: off_t = 1 << 20
-    /// Space is released in pieces, because writes use up any surplus before the next start.
+    /// Space is released in pieces. Writes would fill any surplus, leaving none for the next start.
     private static let pieceByteCount: off_t = 32 << 10
 
     let path: String

@@ -8,10 +8,10 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Stores the evidence and the losing commits of forks. In a fork, an author has signed two commits
-/// for one sequence number.
+/// Stores what remains of a fork, in which an author signed two commits for one sequence number.
+/// The *evidence* is the signed headers that prove it, and the *loser* is the discarded commit.
 extension SQLiteChanges {
-    /// Adds headers to a log's evidence, and retains only what `RecordTransaction` selects.
+    /// Adds headers to a log's evidence. Only the first conflicting pair and the furthest are kept.
     func addEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
         let key = try caches.makeKey(db, log)
         for entry in headers {

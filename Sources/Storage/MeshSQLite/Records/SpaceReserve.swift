@@ -5,8 +5,8 @@ internal import MeshStore
 
 /// Keeps the last megabytes of the disk free of application records.
 ///
-/// Removing records takes space first: for the purge list or the erasure, for the write-ahead log
-/// and for a checkpoint. Without a reserve, a disk that records have filled would stay full.
+/// Removing records takes space first: for the record that orders the removal, for the write-ahead
+/// log and for a checkpoint. Without a reserve, a disk that records have filled would stay full.
 struct SpaceReserve {
     static let byteCount = 4 << 20
     /// With more free space than this, no transaction can reach the reserve.

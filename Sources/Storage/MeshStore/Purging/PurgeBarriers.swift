@@ -5,12 +5,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Holds each scope's barrier: the purged records that must not be accepted from peers again,
-/// although the replicated purge lists may no longer name them.
+/// Holds each scope's barrier: the purged records that must not be accepted from peers again.
 ///
-/// A revocation can remove those lists. The barrier is then the whole `PurgeLedger`, this server's
-/// local history of the lists, until the purger has compared the two. No stale value can enter in
-/// between.
+/// Normally the *purge lists*, which central servers write, name those records. Revoking such a
+/// server removes its lists. The barrier then blocks everything in the `PurgeLedger`, this server's
+/// local history of the lists, until the purger has compared the ledger with the remaining lists.
+/// No stale value can enter meanwhile.
 final class PurgeBarriers: Sendable {
     /// The name of a metadata value that is non-empty while any scope has a barrier.
     private static let metadataKey: String = "barriers"

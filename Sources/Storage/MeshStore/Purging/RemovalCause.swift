@@ -6,8 +6,8 @@ internal import MeshRules
 internal import MeshTrust
 
 extension PurgeState {
-    /// Whether an erasure or retention has removed a key's records, for the change feed. Returns
-    /// nil for other causes: a revocation, a repair or a missed tombstone.
+    /// Tells the change feed why a key's records are gone: they were erased, or their retention
+    /// ended. Returns nil for other causes: a revocation, a repair or a missed tombstone.
     func removal(of name: KeyName, in snapshot: any RecordSnapshot, root: RootDocument) throws
         -> Removal?
     {
