@@ -42,7 +42,7 @@ extension StableCode<ContentState> {
     public static let scheduled = Self(rawValue: "scheduled")
     /// It has just been given a release, or makes progress towards it.
     public static let updating = Self(rawValue: "updating")
-    /// It waits for its stage or for its download hours.
+    /// It waits for its stage of a rollout to open, or for the hours in which it may download.
     public static let held = Self(rawValue: "held")
     /// It became unreachable before it confirmed an activation.
     public static let unknown = Self(rawValue: "unknown")
@@ -52,5 +52,5 @@ extension StableCode<ContentState> {
     public static let failed = Self(rawValue: "failed")
 }
 
-/// The reason in the revocations that close a site. Such a site is not reported as vacant.
+/// The reason given when a site's servers are revoked to close it. It suppresses `site_vacant`.
 package let siteClosureReason = "the site was closed"

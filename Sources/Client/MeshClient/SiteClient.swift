@@ -42,7 +42,7 @@ public actor SiteClient {
         try self.init(urls, token: token, authority: authority, timeout: Self.timeout)
     }
 
-    /// The same, with the time for which one server may be silent before the next is tried.
+    /// Creates a client that tries the next server when one has been silent for `timeout`.
     public init(_ urls: [String], token: String?, authority: String? = nil, timeout: Duration)
         throws
     {
@@ -72,7 +72,7 @@ public actor SiteClient {
 
     /// Makes one write or batch with failover, and distinguishes a refusal from an unknown outcome.
     ///
-    /// - Parameter key: that of an `OutcomeUnknown`, or any other that may have been sent before.
+    /// - Parameter key: an idempotency key that may have been sent before, as in `OutcomeUnknown`.
     /// - Throws: `OutcomeUnknown` if the write may have taken effect. After any other error, it has
     ///   no effect.
     public func write(
@@ -106,7 +106,8 @@ public actor SiteClient {
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
             var isRetryable = false
-            // An older release's refusal is final unless another server may yet accept the request.
+            // An outdated server may refuse a request that a newer server would accept. Such a
+            // refusal is thrown only after the round, and only if no other server may yet accept.
             var outdated: Problem?
             var mayBeOverruled: Bool = false
             for url in urls where ContinuousClock.now < deadline {
@@ -194,7 +195,7 @@ public actor SiteClient {
         }.first
     }
 
-    /// The same, with a probe that ends the feed soon after the server has stopped responding.
+    /// Like `preferred`, with a probe that ends the feed soon after the server stops responding.
     func preferredWithProbe() -> (url: String, client: NodeClient)? {
         guard var server = preferred(), let prober = client(server.url, backgroundTimeout, key: nil)
         else { return nil }

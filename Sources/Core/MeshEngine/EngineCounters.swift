@@ -5,7 +5,9 @@ package import MeshReplication
 
 /// The events that the engine counts, mostly dropped, refused or late messages.
 ///
-/// The raw values are metric names. `OverLimit` means that a queue or quota was full.
+/// The raw values are metric names. `OverLimit` means that a queue or quota was full. A "holding"
+/// is a replica's acknowledgement of a commit, and "rights" are a server's allowance to subtract
+/// from a bounded counter. A link is "grafted" when it joins the broadcast tree.
 package enum EngineEvent: String, CaseIterable, Sendable {
     /// A write timed out before enough replicas had acknowledged it. `ackMet` is the opposite.
     case ackLate = "ack_late"

@@ -17,7 +17,8 @@ package struct LinkID: Hashable, Comparable, Sendable {
     package static func < (lhs: LinkID, rhs: LinkID) -> Bool { lhs.number < rhs.number }
 }
 
-/// Everything that the engine reacts to.
+/// Everything that the engine reacts to. Counter *rights* are the amount that a server may subtract
+/// from a bounded counter by itself. A *fence* is a promise never to apply a refused request.
 package enum Input: Sendable {
     /// Time has passed. `wall` is the system clock, in milliseconds since 1970.
     case tick(wall: UInt64)

@@ -2,7 +2,8 @@
 
 package import MeshCore
 
-/// An index of all known revocations: who is revoked, and how much of each log remains valid.
+/// An index of all known revocations: who is revoked, and how much of each log remains valid. A
+/// cutoff is a log's last valid sequence number, and `Inventory` lists name its valid commits.
 package struct RevokedLogs: Sendable {
     private var entries = ShardedDictionary<NodeID, [Entry]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
@@ -22,8 +23,8 @@ package struct RevokedLogs: Sendable {
 
     package init() {}
 
-    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation
-    /// has no effect, except that its `Inventory` lists become known.
+    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation,
+    /// whose signing keys are retired, only makes the names of its `Inventory` lists known.
     package mutating func add(_ revocation: Revocation) {
         for cutoff in revocation.cutoffs {
             let author = Author(node: revocation.node, generation: cutoff.generation)

@@ -14,6 +14,7 @@ struct Gatekeeper: Sendable {
     let isAdminSocket: Bool
     let configuration: APIConfiguration
 
+    /// - Parameter isForDisplay: true for published content, which pages of any origin may embed.
     func access(
         _ request: Request, isForDisplay: Bool = false
     ) throws -> Access {
@@ -44,7 +45,8 @@ struct Gatekeeper: Sendable {
         }
         let validity: AccessValidity? = tokens.validity
         guard let token = try lookUp(secret) else { return nil }
-        // Without `content.listen`, published pages could steal a session from browser storage.
+        // Unless the setting `content.listen` gives published pages an origin of their own, they
+        // could steal a persistent session from the browser's storage.
         if configuration.contentListen == nil, Access.token(token).session?.isPersistent == true {
             throw Problem(.unauthorised, "this session works only at servers with content.listen")
         }

@@ -14,7 +14,7 @@ package protocol IndexObserver: Sendable {
 }
 
 extension QueryFootprint {
-    /// Folds the query's search as the index folds text.
+    /// Normalises the query's full-text search terms in the same way as indexed text.
     package init(_ query: Query) throws {
         self.init(query, words: TextFolding.tokens(of: try TextFolding.fold(query.text ?? "")))
     }

@@ -28,7 +28,7 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case permanent
     /// The timers of keys that expire. There may be too many for `NoteStore.all(_:)`.
     case expiry
-    /// Which copy of the database is known to have all decrements of bounded counters.
+    /// Detects a restored or copied database, which may lack decrements of bounded counters.
     case copy
 }
 

@@ -15,7 +15,8 @@ package struct Response: Sendable {
     package var status: HTTPResponseStatus
     package var headers: Fields
     package var body: Body
-    /// Whether the body streams until either side closes. Such streams are too many to compress.
+    /// Whether the body streams until either side closes. Such a body is not compressed, because
+    /// many streams can be open at once and each would need its own compressor.
     package var isEndless = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
     package var compressedBodies: CompressedBodies?

@@ -4,7 +4,7 @@ internal import CSQLite
 internal import Glibc
 internal import Synchronization
 
-/// A prepared statement. One that is evicted while it runs lasts until it ends.
+/// A prepared statement. Evicting it from the cache does not finalize it while it is running.
 final class Statement: Sendable {
     let text: [UInt8]
     let lastUse = Atomic<UInt64>(0)
@@ -22,7 +22,7 @@ final class Statement: Sendable {
 
 /// The statements that a connection has used most recently.
 ///
-/// Texts are compared as bytes: `String` hashes slowly, and equates literals that SQLite does not.
+/// SQL is compared as bytes: `String` hashes slowly and, unlike SQLite, normalises Unicode.
 struct StatementCache {
     private static let statementsMax: Int = 192
     private static let textBytesMax: Int = 128 << 10

@@ -37,6 +37,8 @@ import Testing
     @Test func `retries an unreachable seed at intervals proportional to the outage`() {
         let pauses = pauses(.unreachable)
         #expect(pauses.count < 400)
+        // A pause is 1/32 of the outage so far, clamped to 1–15 s. The bounds allow for the jitter
+        // and for the test's step of 0.1 s.
         for (at, pause) in pauses {
             #expect(pause <= max(1, min(15, at / 32)) * 1.25 + 0.1, "after \(at) s")
             #expect(pause >= max(1, min(15, at / 32)) * 0.75 - 0.1, "after \(at) s")
@@ -72,6 +74,7 @@ import Testing
                 plan.failed(address, DialFailure(.unreachable, "refused"), now: now)
             }
         }
+        // The gaps are in tenths of a second. The last has reached the backoff limit.
         let gaps = zip(dials.dropFirst(), dials).map { $0 - $1 }
         #expect(gaps.count > 5)
         #expect(gaps.allSatisfy { $0 >= 50 })

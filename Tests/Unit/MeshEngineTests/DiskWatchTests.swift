@@ -107,7 +107,7 @@ private struct DiskHarness {
     }
 
     @Test(arguments: [DiskWatch.Outcome.refused, .noInodes])
-    func `a refusal lasts until a new process could write`(refusal: DiskWatch.Outcome) {
+    func `asks for a restart only once a failed disk is writable`(refusal: DiskWatch.Outcome) {
         var harness = DiskHarness()
         harness.run(seconds: 5, probes: refusal)
         harness.run(seconds: 5, probes: .inconclusive)
@@ -123,7 +123,7 @@ private struct DiskHarness {
         #expect(harness.watch.condition == .working && !harness.watch.needsRestart)
     }
 
-    @Test func `a disk that is full on and off has one episode`() {
+    @Test func `a disk that is intermittently full is reported as full throughout`() {
         var harness = DiskHarness()
         for second in 0..<10 {
             harness.activity.isFull = second.isMultiple(of: 2)

@@ -46,7 +46,8 @@ import Testing
         return id
     }
 
-    /// Lets time pass while the peer answers every ping and repeats `message`.
+    /// Lets time pass while the peer answers every ping and repeats `message`. The default,
+    /// `.graft`, only serves to keep the link active.
     private func wait(
         _ harness: inout EngineHarness, _ seconds: Int, on id: LinkID,
         receiving message: LinkMessage? = nil
@@ -110,6 +111,7 @@ import Testing
         #expect(wait(&harness, 60, on: local, receiving: .report(age: 0, report)).dialled.isEmpty)
     }
 
+    /// The neighbour pays for WAN traffic, so it rarely gets a new health report from the centre.
     @Test func `stays with a metered neighbour that repeats a known report`() {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
@@ -127,7 +129,7 @@ import Testing
         }
     }
 
-    @Test func `dials a second central server when the first confirms nothing`() throws {
+    @Test func `makes its holder dial a second central server if the first is stalled`() throws {
         var harness = EngineHarness(own)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         let second = mesh.identity("second", site: "hq", central: true).certificate
@@ -143,6 +145,7 @@ import Testing
         #expect(wait(&harness, 60, on: local).dialled.isEmpty)
         let write = try mesh.message(own)
         _ = harness.step(.committed([write]))
+        // A record counts as in transit for 2 s, so the 12 s of stalling end after about 14 s.
         #expect(wait(&harness, 13, on: local).dialled.isEmpty)
         #expect(wait(&harness, 4, on: local).dialled == ["centre:7374"])
 
@@ -169,10 +172,11 @@ import Testing
             _ = harness.step(.downloading([manifest: bytes]))
             #expect(wait(&harness, 10, on: local).dialled.isEmpty)
         }
+        // With the last 10 s above, the download has now stalled for more than 20 s.
         #expect(wait(&harness, 13, on: local).dialled == ["centre:7374"])
     }
 
-    @Test func `announces saturation only while a backlog of records moves`() throws {
+    @Test func `makes its holder report a busy WAN link only while a backlog moves`() throws {
         var harness = EngineHarness(own)
         let (local, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)

@@ -52,7 +52,7 @@ import Testing
         #expect(harness.engine.membership.member(peer.node)?.state == .revoked)
     }
 
-    @Test func `of itself informs its peers, and then refuses all links`() throws {
+    @Test func `informs its peers and refuses all links if it is the revoked node`() throws {
         let seed = try #require(Address(host: "10.9.9.9", port: 7374))
         var harness = EngineHarness(own, seeds: [seed])
         let (id, _) = harness.link(peer, dialled: true)
@@ -81,7 +81,7 @@ import Testing
         #expect(effects.closed == [again])
     }
 
-    @Test func `dials a seed at which a revoked node answers once in ten minutes`() {
+    @Test func `waits ten minutes between dials of a seed that leads to the revoked node`() {
         var harness = EngineHarness(own, seeds: ["h:7374"])
         _ = harness.step(.revoked([revocation(of: peer)]))
         #expect((1...3).contains(harness.countDials(peer, seconds: 550)))

@@ -10,10 +10,12 @@ import Testing
 
     @Test func `waits longer after timeouts and remembers a slow path`() {
         var history = DialHistory()
+        // The timeout cycles through 1, 2, 2 and 4 times the base.
         for seconds in [2, 4, 4, 8, 2] {
             #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(seconds))
             history.timedOut(address)
         }
+        // After a success, the timeout is twice the time that the connection took.
         history.connected(address, at: address, after: .seconds(3))
         #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(6))
     }

@@ -32,6 +32,8 @@ private let orders = Scope("orders@site/s1")!
         Write(.put, try RecordKey("tea"), contentType: "text/plain", body: Array(text.utf8))
     }
 
+    /// Both servers apply one request, and only the attempt that seems earlier is kept. Revoking
+    /// the server of that attempt removes it too, so the old value returns.
     @Test func `lets a stolen server undo an overwrite for good`() async throws {
         let overwrite = WriteRequest(
             scope: prices, writes: [try write("new")], idempotency: ("a", .zero))
@@ -65,6 +67,9 @@ private let orders = Scope("orders@site/s1")!
         #expect(try other.values(orders, "tea") == ["1"])
     }
 
+    /// "new" replaces "lost", which replaced "old". Only the first commit of the till's second
+    /// writer generation says that it had seen "old". If that commit is never applied, "old" stays
+    /// live beside "new".
     @Test(arguments: [false, true])
     func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
         let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
@@ -85,8 +90,10 @@ private let orders = Scope("orders@site/s1")!
     }
 
     enum Oversale: CaseIterable {
-        /// Why a stock counter goes negative: a sale skips the floor check, two servers apply one
-        /// delivery, a server inherits from one that still sells, or a copy of a server sells too.
+        /// Why a stock counter goes below its floor of zero, in the order of the cases: a sale does
+        /// not ask for the floor check; two servers both apply a retried addition; a server takes
+        /// over the rights (the allowance to subtract) of a server that it wrongly thinks has gone;
+        /// or a copy of a server uses the same rights as the original.
         case noFloor, retriedAddition, inheritedRights, outdatedDisk
     }
 

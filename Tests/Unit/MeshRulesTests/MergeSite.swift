@@ -9,7 +9,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
+/// A namespace of counters.
 let stock = Scope("stock@site/s1")!
+/// A namespace of JSON objects that merge field by field. The helpers default to the key "p".
 let cards = Scope("cards@site/s1")!
 private let namespaces: [String: NamespacePolicy] = [
     "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
@@ -77,12 +79,14 @@ struct MergeSite {
         for scope in [stock, cards] { #expect(try one.root(of: scope) == other.root(of: scope)) }
     }
 
+    /// A record for the counter "a", whose body is an encoded cell.
     func record(_ cell: [UInt8], kind: Record.Kind = .put, seen: [Dot] = []) throws -> Record {
         Record(
             kind: kind, stamp: HybridTime(1), key: try RecordKey("a"), context: Context(seen),
             contentType: "", body: cell)
     }
 
+    /// Encodes a cell, which is one server's contribution to a counter, for `attacker` to sign.
     func cell(_ total: Int64, _ recent: [Increment] = [], generation: WriterGeneration? = nil)
         -> [UInt8]
     {

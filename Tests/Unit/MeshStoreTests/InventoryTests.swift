@@ -20,8 +20,9 @@ extension Store {
     }
 }
 
-/// A stolen key can sign commits for any sequence number, even below a revocation's cutoff. A
-/// revocation therefore names inventories, which list the commits that remain valid.
+/// A revocation gives each log of a server a cutoff, which is its last valid sequence number. A
+/// stolen key can still sign new commits below the cutoff. A revocation therefore also names
+/// inventories, which list the commits that remain valid.
 @Suite struct `A revocation with inventories` {
     private let mesh: TestMesh
     private let centre: Store

@@ -57,7 +57,9 @@ extension Vector {
 
 /// Pins the wire and file formats with the vectors in the folder `Vectors`. Each must decode and
 /// re-encode to the same bytes, or be refused with the recorded error. The `write` functions
-/// regenerate the files; their last argument is the description that goes into the file.
+/// regenerate the files; their last argument is the description that goes into the file. In those
+/// descriptions, a "charter" is a publisher delegation, a "way back" is a pre-signed rollback, and
+/// a log that "stands" remains valid after a revocation.
 @Suite struct `The vectors` {
     let mesh: TestMesh
 
@@ -132,6 +134,7 @@ extension Vector {
 
     @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
+        // Counting the formats detects one whose files have all gone missing.
         #expect(Set(vectors.map(\.format)).count == 43)
         for vector in vectors {
             do {

@@ -10,7 +10,7 @@ package struct PublishedErasure: Sendable {
     private let source: String?
 
     /// Returns nil unless the delivery is an erasure that requires searching the broker. An event
-    /// with both a key and hashes needs none: a later event covers all keys of that erasure.
+    /// with both a `key` and `erased` (hashes of keys) needs no search: a later event covers it.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -37,7 +37,7 @@ package struct PublishedErasure: Sendable {
             let key = attributes.scalar("subject")
         else { return false }
         guard let matcher, let beforeMs = event.erased?.beforeMs else { return matches(key) }
-        // These timestamps have one width, so they sort as text.
+        // Fixed-width timestamps sort as text, and before "~". "life" is the writer generation.
         let isLater = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
         return matcher.covers(
             key: key, writtenMs: isLater ? .max : beforeMs, author: attributes.scalar("author"),

@@ -260,7 +260,7 @@ package struct ChannelRollout: Sendable {
         }
     }
 
-    /// Whether the active release's files are missing, or another release has won its number.
+    /// Whether the active release's files are missing, or its number now names another manifest.
     private func needsReload(_ release: Release) -> Bool {
         release.number == serving.active && !serving.servesRefused
             && (release.manifest != serving.manifest || !stored.contains(release.manifest))

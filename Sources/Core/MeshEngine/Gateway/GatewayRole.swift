@@ -10,7 +10,8 @@ internal import MeshTrust
 /// is the server that carries the site's WAN traffic.
 ///
 /// `Membership` elects the gateway. This type feeds the election with the state of this server's
-/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway.
+/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. In a
+/// *trial*, this server dials the centre itself to see whether the stalled data then moves.
 struct GatewayRole {
     /// Younger records count as in transit. A gateway with a longer round trip is unresponsive.
     private static let transitTime: Duration = .seconds(2)
@@ -43,8 +44,9 @@ struct GatewayRole {
 
     /// Closes the links to other sites of a server that relies on its gateway.
     ///
-    /// A central server keeps a site that its gateway does not reach, because a load balancer may
-    /// send that site here every time. The servers of a partition have addresses of their own.
+    /// A central server keeps an incoming link from a site that its gateway does not reach, because
+    /// a load balancer may send that site to this server every time. A sharded (partitioned) centre
+    /// needs no such exception, because its servers have addresses of their own.
     static func closeWANLinks(
         _ links: LinkTable, membership: Membership, isDiskFailing: Bool, _ out: inout Output
     ) {

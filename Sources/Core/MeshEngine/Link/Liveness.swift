@@ -4,9 +4,9 @@ internal import MeshCore
 internal import MeshLink
 
 /// The keep-alive state of one link: when to ping, when to time out, and the measured round trip
-/// and clock offset.
+/// and clock offset. On a *metered* link, one end pays for traffic, so pings are rare.
 struct Liveness {
-    /// How long a metered peer may be silent before records for it are followed by a ping.
+    /// If a metered peer has been silent for this long, sending it records also triggers a ping.
     private static let unconfirmedSilence: Duration = .seconds(10)
 
     /// The user records that the link has carried to the peer.
@@ -22,7 +22,7 @@ struct Liveness {
     var isMetered = false
     /// Set only at the end that asked for metering.
     var keepAlive: KeepAliveInterval?
-    /// Whether this end has broken the silence since `lastHeard`, which also refreshes a NAT.
+    /// Whether this end has sent a message since `lastHeard`, which refreshes a NAT mapping too.
     private var hasSent = false
     /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
     private(set) var clockOffset: Duration?
@@ -49,14 +49,15 @@ struct Liveness {
         lastMessage = now
     }
 
-    /// Records incoming bytes. This delays no ping: a version 1 sender needs pings to stay linked.
+    /// Records incoming bytes without postponing the next ping. A peer on wire version 1 needs
+    /// pings to keep the link open while it sends a long message.
     mutating func receivedBytes(now: Instant) {
         if !hasSent { keepAlive?.survived(idle: now.since(lastHeard)) }
         (lastHeard, hasSent) = (now, false)
         recordsSentWhenHeard = recordsSent
     }
 
-    /// Records a sent message. Keep-alive messages delimit an idle period, so they do not count.
+    /// Notes that the link is not idle, unless the message is itself part of a keep-alive exchange.
     mutating func sent(_ message: LinkMessage) {
         switch message {
         case .ping, .pong, .clock: break

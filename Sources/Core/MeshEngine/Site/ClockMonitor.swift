@@ -5,7 +5,8 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Compares this host's clock with its peers' clocks, and serves the time to them.
+/// Compares this host's clock with its peers' clocks, and serves the time to them. A witness is a
+/// linked peer whose clock offset has been measured.
 struct ClockMonitor {
     private(set) var host: HostClock = HostClock()
 
@@ -46,7 +47,8 @@ struct ClockMonitor {
         let isCentral: Bool = links.own.ticket.isCentral
         let before: Duration? = host.servedOffset
         host.noteWitnesses(areAny: !witnesses.isEmpty, now: now)
-        // A centre that one site contradicts may be the wrong one, so it waits for a second site.
+        // If the centre and one site disagree, either may be wrong. A central server therefore
+        // waits up to `checkTimeout` for more sites before it reports a dispute.
         host.verdict.update(
             witnesses, isCentral: isCentral,
             isComplete: isComplete(witnesses, links: links, membership: membership, now: now),
@@ -62,8 +64,8 @@ struct ClockMonitor {
         for link in links.sorted { sendTime(to: link, now: now, &out) }
     }
 
-    /// A central server gets the raw clock, so that it can name a wrong one. Any other peer gets
-    /// the corrected time, so that a gateway's wrong clock does not spread through its site.
+    /// Sends a central server the raw time, so that it can report this clock if it is wrong. Other
+    /// peers get the corrected time, so that a gateway's error does not spread through its site.
     func sendTime(to link: Link, now: Instant, _ out: inout Output) {
         guard let wall = host.wall(now: now),
             let offset = link.isCentral ? .zero : host.servedOffset

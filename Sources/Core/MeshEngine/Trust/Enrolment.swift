@@ -63,7 +63,7 @@ struct Enrolment {
         out.emit(.close(id, reason: .notApproved))
     }
 
-    /// Takes a message on a connection that is no link. Anything unexpected counts as late.
+    /// Handles a message on an enrolment connection. Unexpected ones are counted as `messageLate`.
     mutating func receive(_ bytes: [UInt8], on id: LinkID, _ out: inout Output) {
         guard connections[id] != nil else { return out.count(.messageLate) }
         switch try? LinkMessage(decoding: bytes) {

@@ -66,7 +66,7 @@ package struct ReportTable: Sendable {
         /// How many of these records a server lacks, according to its report.
         func lag(of content: ServerReport.Content, in site: String) -> UInt64 {
             var audiences: Set<Audience> = Set(content.recordCounts.keys.map(\.audience))
-            // The site does not show a server's groups, so only those that it reports count.
+            // The server's groups are unknown, so a group counts only if the report mentions it.
             if content.isComplete { audiences.formUnion([.all, .site(site)]) }
             var lag: UInt64 = 0
             for (scope, count) in audiences.flatMap({ counts[$0] ?? [:] }) where !scope.isBuiltIn {
@@ -137,7 +137,7 @@ package struct ReportTable: Sendable {
         return report
     }
 
-    /// Continues after the version of an own report that peers have but this process lacks.
+    /// Makes the next report newer than a report of this server that only its peers still had.
     package mutating func resume(after report: ServerReport) {
         version = max(version, report.version)
     }

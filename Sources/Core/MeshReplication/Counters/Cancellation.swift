@@ -2,11 +2,11 @@
 
 package import MeshCore
 
-/// An amount that a node has subtracted from its `CounterCell`, because a client's retry made
-/// another node apply the same increment.
+/// Undoes an increment that two nodes have applied because a client retried it. One node subtracts
+/// the amount from its `CounterCell`, the record that holds its contribution to a counter.
 ///
-/// The amount counts again wherever the other node's state is missing, so revoking that node cannot
-/// lose the increment. The article `CounterFormat` has the layout.
+/// A replica that lacks the other node's copy of the increment ignores the cancellation, so
+/// revoking that node cannot lose the increment. The article `CounterFormat` has the layout.
 package struct Cancellation: Hashable, Sendable {
     package static let tag: UInt8 = 132
     package static let countMax = 8
@@ -69,7 +69,7 @@ package struct Cancellation: Hashable, Sendable {
     }
 
     /// Shortens a list to `countMax` by merging an old entry into a later one for the same node. A
-    /// revocation then errs towards counting twice. If none can merge, the oldest is dropped.
+    /// revocation may then count an increment twice. If none can merge, the oldest is dropped.
     static func compacted(_ list: [Cancellation]) -> [Cancellation] {
         var list = list
         while list.count > countMax {

@@ -4,11 +4,11 @@ package import MeshCore
 
 /// The keys of the hidden records that hold a file's content. See the article `FileFormat`.
 package enum FilePart {
-    /// The HTTP API has never accepted keys with a percent escape, so no client's key starts so.
+    /// No client's key has this prefix, because the HTTP API refuses keys with a percent escape.
     package static let prefix: [UInt8] = Array("%00file:".utf8)
     /// The lowest byte string that follows the keys of all parts.
     package static let end: [UInt8] = Array("%00file;".utf8)
-    /// The length of a part's key before the key of its file.
+    /// The length of `%00file:c:UPLOAD:ATTEMPT:INDEX:`, which precedes the file's own key.
     package static let headerBytes: Int = 65
     /// The longest key of a file.
     package static let ownerBytesMax: Int = RecordKey.byteCountMax - headerBytes

@@ -80,6 +80,7 @@ package struct CommitHeader: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// The error texts call a writer generation a "life", and a lineage summary a "seal".
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         scope = try reader.scope()
@@ -121,7 +122,8 @@ package struct CommitHeader: Hashable, Sendable {
         }
     }
 
-    /// Creates the only commit of a lineage summary, which has no records.
+    /// Creates a lineage summary: a commit without records that lists where a node's earlier logs
+    /// (the lineage) end, so that logs without live records can be dropped.
     ///
     /// It is deterministic, so two copies of a node that summarise one lineage sign the same
     /// header.

@@ -4,8 +4,9 @@ package import MeshCore
 
 /// Marks a record that repeats its author's earlier write in order to supersede a stale retry.
 ///
-/// A client's retry can reach a second server late, and overwrite a newer value there. The merge
-/// rule ignores this mark. The article `RecordFormat` has the layout.
+/// For example, a client writes A and then B. A late retry of A reaches a second server and
+/// overwrites B there. B's server then writes B again with this mark, which *overrules* A. The
+/// merge rule ignores the mark. The article `RecordFormat` has the layout.
 package struct Reassertion: Hashable, Sendable {
     package static let tag: UInt8 = 131
     package static let overruledMax = 16
@@ -14,7 +15,7 @@ package struct Reassertion: Hashable, Sendable {
 
     /// A write, identified independently of its reassertions.
     package struct Write: Hashable, Sendable {
-        /// The dot of the record that was first written.
+        /// The author and sequence number of the record that was first written.
         package let dot: Dot
         /// The timestamp of the earliest known attempt.
         package let origin: HybridTime
@@ -27,7 +28,7 @@ package struct Reassertion: Hashable, Sendable {
 
     /// The write that the record repeats.
     package let original: Write
-    /// One more than the greatest depth that it overrules. Ordinary records have depth 0.
+    /// One more than the greatest depth among the overruled records. Ordinary records have depth 0.
     package let depth: UInt8
     /// The writes that its author found to be stale.
     package let overruled: [Write]

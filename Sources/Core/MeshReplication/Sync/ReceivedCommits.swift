@@ -4,7 +4,7 @@ package import MeshCore
 
 /// A peer's message of commits, with the kind of sender and cached results of signature checks.
 package struct ReceivedCommits: Sendable {
-    /// Who sent it. That decides which superseded records it may lack.
+    /// The kind of sender, which decides whether the message may omit superseded records.
     package enum Sender: Sendable {
         /// The author, or a source on this machine.
         case author

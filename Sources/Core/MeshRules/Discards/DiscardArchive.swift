@@ -7,7 +7,7 @@ internal import MeshReplication
 /// The directory of an archive of application records that a revocation or a fork has removed.
 ///
 /// The records are grouped in pages, which are stored as local metadata. They are therefore written
-/// atomically with the removal, and lie in the file that an erasure overwrites.
+/// atomically with the removal, and into the database file, which erasures clear of deleted data.
 package struct DiscardArchive {
     package static let metadataKey: String = "discarded"
     package static let period: Duration = .seconds(30 * 86_400)

@@ -13,14 +13,14 @@ struct ForkEvidence {
 
     /// Stores the headers if they show that the fork began earlier or went further than was known.
     ///
-    /// Beyond a fork, a record no longer supersedes the earlier ones of its log implicitly. Records
-    /// that were superseded in that way are queued to be restored.
+    /// A record normally supersedes earlier records of its key in the same log. After a fork, its
+    /// author may not have seen those records, so they are queued to be restored.
     func record(
         _ commit: Commit, against rivals: [HeldCommit], in work: inout Workspace,
         followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let log: LogName = commit.header.log
-        // A commit that was signed with a stolen key proves nothing about the earlier ones.
+        // Ignore rivals that a revocation does not list as valid. A thief may have signed them.
         let rivals: [HeldCommit] = rivals.filter { !work.isUnlisted($0.header, in: mesh) }
         guard !rivals.isEmpty,
             let update = work.recordFork(log, rivals.map(\.header) + [commit.header], in: mesh)
@@ -59,8 +59,9 @@ struct ForkEvidence {
 }
 
 extension RecordTransaction {
-    /// Selects the headers of a log that a store retains as evidence: the earliest pair that
-    /// contradict each other, and the furthest one, because contexts may name the dots it proves.
+    /// Selects the headers of a log that a store retains as evidence. The earliest contradictory
+    /// pair proves the fork. The header with the highest sequence number proves the log's length,
+    /// which matters because other authors' records may refer to any record up to that number.
     package static func evidence(_ headers: [CommitHeader], in mesh: MeshID) -> [CommitHeader] {
         let sorted: [CommitHeader] = headers.sorted { header, other in
             (header.first, header.last) == (other.first, other.last)

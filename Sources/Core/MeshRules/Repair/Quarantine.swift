@@ -5,7 +5,9 @@ internal import MeshReplication
 
 /// Removes corrupt rows and marks them to be refetched from a peer, with their proofs.
 ///
-/// Corruption is handled row by row, so the other records of the same commit stay available.
+/// Corruption is handled row by row, so the other records of the same commit stay available. They
+/// need the lost record's hash for their Merkle proof, and the commit's XOR parity may recover it.
+/// A *hole* marks a record to refetch, and *unproven* marks records whose proof must be refetched.
 struct Quarantine {
     /// What the transaction must do next.
     struct Outcome {

@@ -7,8 +7,8 @@ internal import MeshTrust
 
 /// Appends records to this node's logs, and signs them in as few commits as possible.
 ///
-/// Each scope has at most one open draft, which all jobs of a transaction share. A caller reserves
-/// capacity, takes the next dot, and appends the record that it has built for that dot.
+/// Each scope has at most one draft (unsigned commit), which all jobs of a transaction share. A
+/// caller reserves capacity, takes the next dot (author and sequence number), and appends a record.
 ///
 /// Each writer generation of the node has its own logs. The first commit of a log lists its
 /// *lineage*: the earlier generations whose records it has seen. `OwnLogs` chooses that list.
@@ -40,8 +40,8 @@ struct LogWriter {
 
     // MARK: Generations
 
-    /// Begins a new generation if the initial one counts as having seen a record that is corrupt
-    /// here. Its writes would supersede that record at peers, although no client can have read it.
+    /// Begins a new generation if the initial generation's log or lineage includes a record that
+    /// this node cannot read. New writes would otherwise supersede that record at peers, unseen.
     mutating func avoidSupersedingLostRecords(of scope: Scope, in work: inout Workspace) {
         guard author.isInInitialGeneration,
             OwnLogs(of: author.current, in: scope).coversLostRecord(in: work)
@@ -50,6 +50,7 @@ struct LogWriter {
         author.leaveInitialGeneration(in: &work)
     }
 
+    /// Begins a generation without a lineage, for rewriting records whose commits lost a fork.
     mutating func beginRescueGeneration(in work: inout Workspace) {
         signDrafts(in: &work)
         author.beginRescueGeneration(in: &work)
@@ -113,7 +114,7 @@ struct LogWriter {
 
     private func needsLineage(_ scope: Scope, merge: MergeKind, in work: inout Workspace) -> Bool {
         if author.isInRescueGeneration { return false }
-        // Log entries supersede nothing. They need lineages only to get expired logs summarised.
+        // In an append-only namespace nothing is superseded, so lineages serve only retention.
         return merge != .log
             || work.purgeRule(of: scope, root: root, now: wallMilliseconds).isEnabled
     }
@@ -146,12 +147,12 @@ struct LogWriter {
         followUps.noteLive(record, of: scope, root: root, in: &work)
     }
 
-    /// Whether neighbours would miss a request if a superseded version were left out of its commit.
+    /// Whether a superseded version must still be sent, so that peers can detect a retry of it.
     private static func isNeededForRetries(
         _ version: HeldVersion, supersededBy record: Record
     ) -> Bool {
         if let entry = version.cell?.entries.last {
-            // A counter cell lists its last 64 increments, so every 64th cell together lists all.
+            // Each version of a counter lists its last 64 increments, so every 64th is enough.
             return entry.count.isMultiple(of: UInt64(CounterSpecification.recentMax))
         }
         return RequestInfo(version.record.extensions).map {

@@ -3,7 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// What the writes of one scope will append, worked out before anything changes.
+/// The records that a request will append to one scope, worked out before anything changes. For
+/// counters, a *cell* is the record of one server's contribution, and *rights* are the amount that
+/// a server may subtract without asking others.
 struct WritePlan {
     /// One step for each write.
     var steps: [PlannedWrite] = []
@@ -12,20 +14,22 @@ struct WritePlan {
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0
+    /// Which servers take over the rights of absent servers.
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
     /// The counters that the request subtracts from.
     var decremented: Set<RecordKey> = []
 
     /// How to distribute the rights that an addition creates. They stay at this server if the same
-    /// request may spend them.
+    /// request also subtracts from the counter.
     func spread(for key: RecordKey) -> RightsSpread {
         decremented.contains(key) ? RightsSpread() : spread
     }
 
     var fingerprintedByteCount: Int { byteCount + recordCount * RequestFingerprint.fieldByteCount }
 
-    /// Whether fingerprints fit too. They do not count against the limit of a batch.
+    /// Whether the commit has room for the request's fingerprint (a short hash) in each record.
+    /// Fingerprints do not count against the size limit of a client's batch.
     var hasFingerprints: Bool { fingerprintedByteCount <= CommitHeader.recordBytesMax }
 
     var replaysIncrements: Bool {
@@ -85,7 +89,7 @@ struct PartialWrite {
 struct PlannedKey {
     /// The versions before the request.
     let stored: [HeldVersion]
-    /// Stands in for the dot of the request's last write to the key, which is not assigned yet.
+    /// A placeholder for the dot (author and sequence) of the request's last write to the key.
     var written: Dot?
     var holdsValue: Bool
     /// An upper bound of the entries in the next record's context.

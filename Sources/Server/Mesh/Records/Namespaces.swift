@@ -34,7 +34,7 @@ package struct Namespaces: Sendable {
             })
     }
 
-    /// Stores a signed policy. The signature is the authorisation; the keys are never here.
+    /// Stores a policy that an operator has signed. Servers verify it, but hold no key to sign it.
     package func define(
         _ name: String, document bytes: [UInt8]
     ) async throws -> (view: NamespaceView, isNew: Bool) {

@@ -153,7 +153,7 @@ package struct RecordWriter: Sendable {
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
-        // Go through the coordinator, so that a refusal also binds other attempts of this request.
+        // The coordinator makes a refusal final, so that no other attempt of the request applies.
         return try await receipts(of: trial) {
             writes.write(trial, within: write.requirement.wait, reply: $0)
         }.isEmpty

@@ -84,7 +84,7 @@ struct StorageMonitor {
 
     /// Returns whether a failure of the store is corruption, which a rebuild will repair.
     ///
-    /// Without space for that the node keeps serving reads, and `run` restarts it once there is.
+    /// If the disk is too full for a rebuild, the node serves reads until `run` can restart it.
     func recoversFromFailure() -> Bool {
         guard let corruption = storage.corruption else { return false }
         if !restartIfCorrupt() {

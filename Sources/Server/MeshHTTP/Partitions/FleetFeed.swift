@@ -78,7 +78,7 @@ struct FleetFeed: Sendable {
 
     /// One task writes all pages, so no cursor can overtake the events that it covers.
     private func merge(into writer: ResponseWriter) async throws {
-        // Each share has at most one event here, because it waits until that is written.
+        // The stream stays small: each reader waits on `written` before yielding its next event.
         let (events, sink) = AsyncThrowingStream.makeStream(of: (Int, Event?).self)
         let written = shares.map { _ in AsyncStream.makeStream(of: Void.self) }
         try await withThrowingTaskGroup(of: Void.self) { group in

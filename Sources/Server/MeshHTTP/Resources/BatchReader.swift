@@ -13,6 +13,7 @@ struct BatchReader {
     }
 
     private var json: StrictJSON
+    /// The setting `http.legacy`: any value that parses as JSON defaults to `application/json`.
     private let isLegacy: Bool
     /// The index of the write that an error would be about.
     private var currentWrite: Int?

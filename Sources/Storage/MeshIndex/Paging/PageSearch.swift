@@ -14,8 +14,8 @@ extension SQLRow {
 /// the columns of `SortOrder.terms`.
 ///
 /// SQLite's statistics cannot tell a rare value from a common one, so this type tries plans under a
-/// budget of steps. It sorts the matches if they are few, scans in order while they are frequent,
-/// and otherwise sorts them all.
+/// budget of steps of SQLite's virtual machine. It sorts the matches if they are few, scans in
+/// order while they are frequent, and otherwise sorts them all.
 struct PageSearch {
     /// A page is cheap up to this many steps for each row. A fitting index needs about 11.
     private static let cheapStepsPerRow = 30

@@ -15,6 +15,7 @@ struct RowCipher: Sendable {
 
     /// Throws unless the database uses this encryption key. With another, every row looks corrupt.
     func verifyKey(_ pool: DatabasePool, _ path: String) throws {
+        // The metadata entry "seal" holds the ID of the encryption key.
         let storedKeyID = try pool.read { try Meta.get($0, "seal") }
         if storedKeyID == cipher?.keyID.array { return }
         // If the stored key ID is missing or corrupt, try to decrypt some rows.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A hash table from names to row numbers that stores only 32 bits of each name.
+/// A hash table from names to row numbers that stores only a 32-bit hash of each name.
 ///
 /// It takes 12 bytes a slot, with linear probing. The caller compares the name in the row.
 struct RowNumberIndex {
@@ -38,7 +38,7 @@ struct RowNumberIndex {
         return found
     }
 
-    /// - Parameter exists: whether a row is still stored. A resize drops the entries of the others.
+    /// - Parameter exists: whether a row is still stored. A resize drops entries of deleted rows.
     mutating func insert(
         _ number: Int64, for hash: UInt32, replacing old: Int64? = nil, exists: (Int64) -> Bool
     ) {

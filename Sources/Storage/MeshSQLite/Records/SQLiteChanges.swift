@@ -9,7 +9,10 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Applies `StoreChange`s to the tables (see `Schema`), and maintains what derives from them: feed
-/// positions, dirty Merkle tree leaves, row checksums and record counts.
+/// positions, dirty Merkle tree leaves, row checksums and record counts. In SQL, `arrival` is a
+/// feed position, `batch` a commit, `life` a writer generation, and `loser` a commit that lost a
+/// fork. A superseded row has `gone` set, and is kept as an "undo" row in case its successor is
+/// removed.
 final class SQLiteChanges {
     let caches = SQLiteCaches()
     var responses: IdempotencyTable = IdempotencyTable()

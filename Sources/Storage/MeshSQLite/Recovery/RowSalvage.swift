@@ -11,6 +11,7 @@ internal import MeshTrust
 ///
 /// Rows are recognised by their column types and checksums, so neither the file header nor any
 /// B-tree needs to be intact. Indexes, digests and feed state are derived and are not copied.
+/// Column numbers follow `Schema`, where `batch` holds commits and `beginning` each log's first.
 struct RowSalvage {
     private let db: Database
     private let root: RootDocument

@@ -3,10 +3,10 @@
 internal import MeshSQL
 internal import MeshStore
 
-/// Removes the bytes of deleted rows from the database, its log and its quarantined copies.
+/// Removes deleted rows' bytes from the database, its write-ahead log and its quarantined copies.
 ///
-/// `secure_delete` has zeroed the cells and the free pages. That leaves the gaps of B-tree pages
-/// and the old page images in the log.
+/// SQLite's `secure_delete` zeroes deleted cells and free pages. Stale copies can remain in the
+/// unused space (gaps) of B-tree pages, and in old page images in the log.
 struct SQLiteResidue: ResidueRemoval {
     /// A step reads up to 8 MiB without a lock, and rewrites up to 512 KiB with writes paused.
     private static let (pagesScanned, pagesRewritten) = (2048, 128)

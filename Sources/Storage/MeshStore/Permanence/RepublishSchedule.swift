@@ -46,7 +46,7 @@ struct RepublishSchedule {
 
     /// Starts a pass over the scopes that are due; nil if there are none or a pass is running.
     ///
-    /// - Parameter generation: that of the permanent set.
+    /// - Parameter generation: a counter that changes whenever `verified` may be out of date.
     mutating func begin(at now: Instant, generation: Int) -> [Scope]? {
         guard !isRunning, pendingWrites == 0 else { return nil }
         if generation != self.generation { (self.generation, verified) = (generation, [:]) }
@@ -68,7 +68,7 @@ struct RepublishSchedule {
 
     mutating func writeCompleted() { pendingWrites -= 1 }
 
-    /// Postpones a scope of a database that is catching up, because peers may send what it lacks.
+    /// Postpones a check while the database catches up, because peers may send the lost records.
     ///
     /// The wait for policies is short. Without them, peers cannot exchange the other records, so
     /// the database would never catch up.

@@ -14,7 +14,7 @@ internal import Synchronization
 struct ScopePurge {
     /// The longest delay before a postponed round is retried.
     private static let retry = Duration.seconds(300)
-    /// The same for a server that is catching up.
+    /// The longest such delay on a server that is catching up.
     private static let catchUpRetry = Duration.seconds(10)
 
     private let writer: StoreWriter
@@ -151,7 +151,8 @@ struct ScopePurge {
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
-        // Check after any revocation, as a just-upgraded server has no ledger to show a lost list.
+        // Revoking a central server removes its lists, so the records that they named may return.
+        // Any revocation triggers this check: just after an upgrade, the ledger cannot show a loss.
         if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }
@@ -169,6 +170,7 @@ struct ScopePurge {
             }
         }
         if rule.verificationDelay > .zero {
+            // Unknown records cannot be confirmed as obsolete, so the ledger marks them disputed.
             ledger.value.dispute(lists.listed.subtracting(scan.known), at: rule.now)
         }
         var findings = PurgeLedger.Findings()

@@ -18,11 +18,12 @@ struct SendWindow {
 
     var hasCredit: Bool { inFlight < min(share, advertised) }
 
-    /// Whether the window is exceeded by less than 3/8. Two more messages of the largest size then
-    /// still fit within what the peer tolerates.
+    /// Whether less than 11/8 of the window is in flight. The extra 3/8 lets quiet scopes bypass a
+    /// backlog. Two more messages of the largest size still fit within what the peer tolerates.
     var hasReserve: Bool { inFlight < min(share, advertised) / 8 * 11 }
 
-    /// Zero while so little is in flight that the peer may have stored it and withheld the credit.
+    /// The records that await credit. The peer withholds credit for less than `creditWithheldMax`
+    /// bytes even after storing them, so the result is zero below that size.
     var recordsInFlight: UInt64 {
         inFlight < SyncSpecification.creditWithheldMax ? 0 : batches.reduce(0) { $0 &+ $1.records }
     }

@@ -41,8 +41,8 @@ struct ForkLosers {
 
     /// Records a new losing commit, and returns whether to forward it to peers.
     ///
-    /// A store keeps a limited number per author. One that it has discarded would be new to it
-    /// again and circulate forever, so no more are forwarded than a store keeps.
+    /// A store keeps a limited number of losing commits per author. It would treat a discarded
+    /// commit as new and forward it again forever, so forwarding stops at the same limit.
     ///
     /// - Parameter link: the link to the author, if there is one.
     mutating func record(of author: NodeID, link: LinkID?, _ out: inout Output) -> Bool {
