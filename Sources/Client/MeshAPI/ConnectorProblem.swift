@@ -49,7 +49,8 @@ extension ConnectorStatus {
             add(.reloadFailed, reloadError.map { "the old settings remain in use: \($0)" })
             for message in (warnings ?? [:]).values.sorted() { add(.warning, message) }
         }
-        // Both processes of one name share the gap and the dead letters.
+        // A secondary is a second bridge process of the same name. It shares the first one's report
+        // of lost data (the gap) and dead letters, so those are listed only for the first.
         guard secondary != true else { return problems }
         add(.gap, gap?.summary)
         if deadLetters > 0 {

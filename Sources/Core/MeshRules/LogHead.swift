@@ -14,13 +14,15 @@ package struct SignedHeader: Sendable {
     }
 }
 
-/// What this node knows about a log as a whole: its end, its lineage, and any fork or corruption.
+/// What this node knows about a log as a whole: its end, and any fork or corruption (a *hole*). A
+/// log holds one node's writes to one scope during one *writer generation*. A node begins a new
+/// generation when it cannot safely continue its earlier logs.
 package struct LogHead: Hashable, Sendable {
     /// Every record up to this sequence number is either live here or known to be superseded.
     package var frontier: UInt64
     /// The hash of the last commit; zero before the first.
     package var id: Digest
-    /// How much of the node's earlier logs this writer generation had seen when it began.
+    /// How much of its own earlier logs the author had seen when it began this log.
     package var inherits: [Inheritance]
     /// Whether the first commit can be read. If not, `inherits` is unknown.
     package var hasFirstCommit = true

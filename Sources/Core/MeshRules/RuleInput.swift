@@ -13,13 +13,14 @@ package struct RuleContext: Sendable {
     package let certificates: [Certificate]
     /// The signed changes to the membership of groups.
     package let fleet: FleetState
-    /// How many writer generations form one lineage, from 2 to 64. Peers need not agree on it.
+    /// The longest *lineage*: a chain of a node's writer generations, in which each new log lists
+    /// its predecessors. It is from 2 to 64, and peers need not agree on it.
     package let lineageLengthMax: Int
     /// The erasures that are in force.
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var drops: [String: PolicyDocument] = [:]
-    /// The records that stay purged although their purge lists are lost.
+    /// The records that stay purged although the centre's lists that named them are lost.
     package var barriers: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
     let cipher: StorageCipher?
@@ -52,7 +53,7 @@ package struct RuleInput: Sendable {
     package let generation: WriterGeneration
     /// The generations in which this process wrote before. A clone may have written in them too.
     package let earlierGenerations: [WriterGeneration]
-    /// If so, the machine may have been restored from a snapshot. See `ClockJumpDetector`.
+    /// A clock jump suggests that the machine was restored from a snapshot (`ClockJumpDetector`).
     package let hasClockJumped: Bool
     /// Whether positions of the feed are ahead of the clock, which was set back.
     package let isFeedAhead: Bool
@@ -64,7 +65,7 @@ package struct RuleInput: Sendable {
     package let stamp: HybridTime
     /// Milliseconds since 1970.
     package let wall: UInt64
-    /// The servers that can hold counter rights.
+    /// The servers that can hold rights, the amounts that each may subtract from a bounded counter.
     package let rights: RightsDirectory
     /// What the database may lack.
     package var missing = MissingRecords()
@@ -75,9 +76,9 @@ package struct RuleInput: Sendable {
     /// Whether this is the first transaction on a database that is older than its `StartMark`.
     package var wasRolledBack: Bool = false
     package var findings: Findings = Findings()
-    /// Carried over from the last transaction.
+    /// Duplicate increments that this node has yet to cancel, as of the last transaction.
     package var deferredClaims: DeferredClaims = DeferredClaims()
-    /// Carried over from the last transaction, or loaded when the store was opened.
+    /// Skipped ranges of neighbours' counter logs, as of the last transaction or the store's start.
     package var historyGaps: HistoryGaps = HistoryGaps()
     /// Carried over from the last transaction under the same root document.
     package var cache: RuleCache = RuleCache()

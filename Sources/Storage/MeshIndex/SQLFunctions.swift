@@ -4,7 +4,7 @@ internal import CSQLite
 internal import MeshQuery
 internal import MeshSQL
 
-/// The functions that conditions call. The SQL route's connections do not have them.
+/// The SQLite functions that translated query filters call. Users' own SQL cannot call them.
 enum SQLFunctions {
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>?
 

@@ -2,7 +2,8 @@
 
 internal import MeshQuery
 
-/// The view through which users' SQL statements read a namespace or one of its lists.
+/// The view through which users' SQL reads a namespace's records (alias `d`), or the elements
+/// (alias `e`) of a list, which is an indexed JSON array in those records.
 struct SQLView {
     struct Column {
         let name: String
@@ -27,6 +28,7 @@ struct SQLView {
         add("key", .key, in: tables)
         add("site", .site, in: tables)
         add("value", value, in: tables)
+        // The first field is always the whole value, which has its column already.
         for path in fields.dropFirst() { add(path.title, path, in: tables) }
     }
 

@@ -30,7 +30,7 @@ package struct Schema4Migration {
         package var tokens = 0
         /// Revocations, as the old database counted them.
         package var revocations = 0
-        /// The tickets of all known servers and archive identities.
+        /// The tickets of all known servers, and of the identities that re-sign their old records.
         package var tickets: [Ticket] = []
         /// Descriptions of what could not be converted.
         package var invalid: [String] = []

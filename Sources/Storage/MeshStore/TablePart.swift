@@ -62,6 +62,7 @@ package struct TablePart: Sendable {
             try body(part)
             (number, lastTable) = (number + 1, part.table)
         }
+        // A backup ends with the table `store`.
         guard lastTable == "store" else {
             throw StoreError.unusable(
                 "\(folder) lacks the file \(fileName(number)); restore the backup again")

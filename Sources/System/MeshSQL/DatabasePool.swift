@@ -27,7 +27,7 @@ public final class DatabasePool: Sendable {
         try writer.lend { if readerCount > 0, !options.isReadOnly { try $0.enableWriteAheadLog() } }
     }
 
-    /// The writer closes last here, so SQLite checkpoints the log and removes it.
+    /// Unlike `close`, this closes the writer last, so SQLite checkpoints and removes the log.
     deinit { for connection in readers.drain() + writer.drain() { connection.close() } }
 
     /// Opens every reader now. Later, that could block on a frozen file system or fail for lack of

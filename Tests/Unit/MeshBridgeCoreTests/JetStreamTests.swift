@@ -7,6 +7,7 @@ import Testing
 /// Tests the logic of the NATS connectors without a server. To keep order in a stream that can fill
 /// up, a sink chains its messages: each names the id of the previous one as a condition.
 @Suite struct JetStreamTests {
+    /// JetStream's error 10077 means that the stream could not store the message.
     private let full = StreamResponse.failed(code: 10_077, reason: "full")
 
     /// Returns the ordering state for a stream that refuses new messages when it is full.
@@ -48,6 +49,8 @@ import Testing
         #expect(outcome != .confirmed)
         #expect(ordering.messageID(for: "a") == "a")
         _ = try ordering.outcome(of: full, after: nil, id: "a")
+        // The suffix keeps the server from dropping the retry as a duplicate of the refused
+        // message.
         #expect(ordering.messageID(for: "a") == "a~1")
         #expect(StreamOrdering.deliveryID(of: "a~1") == "a")
     }

@@ -59,7 +59,10 @@ import Testing
         #expect(effects.contains(.activate(channel.release(2, manifest: files(2)))))
     }
 
-    @Test func `finds a fallback for a probe that an older version left unfinished`() {
+    @Test
+    func `returns to an earlier release if a resumed probe fails and no fallback was saved`() {
+        // The marker says that version 4 has not passed its probe. Older programs saved no
+        // `fallback` marker beside it.
         var rollout = restarted(stored: [2, 4], markers: [.unproven: number(4)])
         var effects = rollout.step(.records([record(2), record(4)]), at: time)
         // The probe of version 4 fails all five attempts, so the server returns to version 2.
@@ -90,6 +93,9 @@ import Testing
         #expect(effects.contains(.decide(opening)))
     }
 
+    /// Each shard of the centre owns a range of site hashes, and votes when no site in its range
+    /// delays the next stage. A vote is empty if the previous stage has no server in the range. A
+    /// decision without a vote opens the stage.
     @Test func `opens a stage only when the votes of shards cover every site`() {
         var rollout = restarted(stored: [4])
         let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
@@ -111,6 +117,7 @@ import Testing
         // Empty votes alone open nothing: some shard must have seen the release work.
         #expect(decisions(after: .decision(decision(upper))).isEmpty)
         #expect(decisions(after: .decision(decision(upper, isEmpty: false))) == [decision(nil)])
+        // A key is `stage/CHANNEL/EPOCH/VERSION/STAGE`, and a vote appends its range.
         #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/empty") == decision(lower))
         #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/other") == nil)
     }

@@ -3,6 +3,8 @@
 import MeshCore
 import Testing
 
+/// A timestamp has 48 bits of milliseconds since 1970, followed by a 16-bit counter. The wall time
+/// 1_800_000_000_000 is in the year 2027, and 4_102_444_800_000 is in 2100.
 @Suite struct `A hybrid clock` {
     @Test func `keeps rising when the wall clock steps back a little`() {
         let first = HybridTime(0).next(wall: 1_800_000_000_000)

@@ -52,6 +52,7 @@ import Testing
         var ledger = DeliveryLedger()
         for step in 1...3 { ledger.extend(write.log, to: UInt64(step * 10), now: at(step * 100)) }
         _ = ledger.confirm(write.log, through: 15)
+        // Records 16 to 30 remain. Record 16 arrived at second 200, and it is now second 400.
         let expected = PendingRecords(count: 15, age: .seconds(200))
         #expect(ledger.backlog(now: at(400)) == [write.scope: expected])
         ledger.truncate(write.log, to: 18)
@@ -88,6 +89,7 @@ import Testing
         var harness = EngineHarness(own)
         let (far, _) = harness.link(centre, dialled: true, wireVersion: 2)
         let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
+        // A record of a built-in namespace, such as `_ask`, does not count as backlog.
         _ = harness.step(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
         #expect(count(harness) == 1)
         #expect(positions(harness.wait(0.2), to: far) == [0])
@@ -143,7 +145,10 @@ import Testing
         #expect(positions(harness.step(.message(id, delivered(0))), to: id) == [1])
     }
 
-    @Test func `are confirmed by a round with a version 1 centre that began after them`() throws {
+    /// Version 1 of the wire protocol has no `delivered` message. An anti-entropy round that finds
+    /// nothing missing confirms a record instead, if the round began after the write.
+    @Test
+    func `are confirmed by a later anti-entropy round if the centre is too old to poll`() throws {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(centre, dialled: false)
         let earlier = try harness.beginRound(on: id)
@@ -177,7 +182,7 @@ import Testing
         #expect(decoded.content == content && decoded.isAuthentic(in: EngineHarness.mesh))
     }
 
-    @Test func `do not count as a lag while a busy server keeps reaching its target`() {
+    @Test func `do not count as stalled while a server keeps catching up with earlier reports`() {
         var watch = LagWatch()
         for step in 0...10 {
             let count = UInt64(step * 100)
@@ -185,6 +190,7 @@ import Testing
                 own: [write.scope: count], reported: [write.scope: count + 50], now: at(step * 5))
         }
         #expect(watch.missing[write.scope]?.isStalled == false)
+        // The count 1050 was first reported at second 50, and is still not reached 30 s later.
         watch.observe(own: [write.scope: 1049], reported: [write.scope: 1050], now: at(80))
         #expect(watch.missing[write.scope] == PendingRecords(count: 1, age: .seconds(30)))
     }

@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `keep probing a suspect, so that packet loss without links causes no false away`() {
+    func `declare no running member away when they have only lossy datagrams and no links`() {
         for seed in 0..<3 as Range<UInt64> {
             var site = VirtualSite(seed: seed)
             site.add(6)
@@ -83,6 +83,8 @@ import Testing
         // A relayed ack may be too late for one probe, which causes a brief suspicion.
         #expect(site.falseAways == 0 && site.suspicions < 10)
         #expect(site.state(of: 2, at: 0) == .alive && site.state(of: 0, at: 2) == .alive)
+        // Relayed acks are trusted for 10 s, after which the member is challenged to prove that it
+        // is alive. That makes at most about 60 challenges in 600 s.
         let challenges = site.hosts[0].machine.counters[.challenged]
         #expect((30...61).contains(challenges), "\(challenges)")
     }
@@ -251,7 +253,8 @@ import Testing
         site.link(0, 4)
         site.run(.seconds(2))
         #expect(seen(.alive) == 14)
-        // A vouch cannot be forged, and a dead gateway's vouches expire.
+        // A vouch is a gateway's signed statement of whether it reaches a member of another site.
+        // It cannot be forged, and a dead gateway's vouches expire at the 13 surviving members.
         let forger = site.hosts[5]
         let forged = Vouch(
             key: forger.key, mesh: TestMesh.bytes(1, 1),
@@ -274,6 +277,7 @@ import Testing
             site.run(.seconds(30))
             rates.append(Double(site.datagrams) / 30 / Double(count))
         }
+        // On average, a member sends one ping and one ack each second.
         #expect(rates.allSatisfy { $0 < 2.2 }, "\(rates)")
     }
 }
@@ -351,6 +355,7 @@ import Testing
             let (sender, payload) = try pair.receiver.decrypt(encrypted[index])
             #expect(sender == pair.senderID && payload == [UInt8(index)])
         }
+        // The window covers the last 64 datagrams, 36 to 99. So 35 and 0 are refused as too old.
         for index in [5, 99, 36, 35, 0] as [Int] {
             #expect(throws: DatagramKeys.Refusal.replayed) {
                 try pair.receiver.decrypt(encrypted[index])

@@ -93,7 +93,8 @@ private let orders = Scope("orders@site/s1")!
         withExtendedLifetime(mesh) {}
     }
 
-    @Test func `must resync if the server lacks records that it has received`() async throws {
+    @Test
+    func `must resync if the new server lacks records that the old one delivered`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
         for store in [one, two] { try store.reader.certificates.add(thief.identity.certificate) }
@@ -149,6 +150,8 @@ private let orders = Scope("orders@site/s1")!
         for store in [one, two] { try store.reader.certificates.add(till.certificate) }
         func sales(_ days: ClosedRange<UInt64>) throws -> [CommitsMessage] {
             try days.map { day in
+                // The multiplier scatters the writer generations, which are random on a real
+                // server.
                 let writer = PeerWriter(till, generation: day &* 0x9e37_79b9_7f4a_7c15)
                 return writer.message(orders, [try writer.record("o/\(day)")])
             }
@@ -158,6 +161,7 @@ private let orders = Scope("orders@site/s1")!
         let years = try sales(1...1000)
         for store in [one, two] { _ = try await store.writer.ingest(years) }
         let bookmark = try latestBookmark(one)
+        // Checksums stand in for the old logs, so the checkpoint needs under two bytes for each.
         #expect(bookmark.checkpoint.map { $0.count < 2000 } == true)
         _ = try await two.writer.ingest(try sales(1001...1010))
         // An old log can still grow if it is its server's latest.

@@ -37,11 +37,14 @@ extension RecoveringStore {
             try server.storage.maintain(isIdle: false)
             try server.storage.idle(seconds: 3)
         }
+        // The counter includes syncs, so each of the ten orders adds two.
         #expect(calls.completedWrites - before == 20)
     }
 
     @Test(arguments: [(true, 60), (false, 300)])
-    func `a commit reaches the database file in time`(isIdle: Bool, seconds: Int) async throws {
+    func `a commit is checkpointed within 60 s when idle and 300 s when busy`(
+        isIdle: Bool, seconds: Int
+    ) async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
         try await server.store.put(server.scope, "order", "paid in cash")
@@ -80,6 +83,7 @@ extension RecoveringStore {
         let check = try Database(path: server.mesh.path(server.identity))
         #expect(try check.rows("PRAGMA integrity_check") { $0.text(0) } == ["ok"])
         #expect(try check.integer("SELECT sum(n) FROM t") == 40)
+        // `recycled` wrote 20 records, and this test wrote one.
         #expect(try server.listed().count == 21)
     }
 

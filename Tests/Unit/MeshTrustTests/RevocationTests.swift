@@ -132,6 +132,8 @@ import Testing
         #expect(logs.end(of: Author(node: node, generation: WriterGeneration(3)), in: other) == 0)
     }
 
+    /// A span is the range of the node's sorted logs that one document of a split revocation
+    /// covers.
     @Test func `is refused with a cutoff outside its span`() throws {
         let scope = try #require(Scope("orders@site/s1"))
         let written = Revocation(

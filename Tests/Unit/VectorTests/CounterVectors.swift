@@ -9,7 +9,8 @@ import MeshTesting
 /// a replicated counter. For each writer generation it has a total and lists recent increments.
 ///
 /// In the files' names and descriptions, a "life" is a writer generation, "named" means listed, and
-/// a cell that "lost its place" lost a fork.
+/// a cell that "lost its place" lost a fork. "Rights" are the amount that a node may subtract from
+/// the counter, which it can transfer to other nodes.
 enum CounterVectors {
     static func write() throws {
         let two = CounterCell([
@@ -52,6 +53,7 @@ enum CounterVectors {
         try writeInvalid("recent", cell([entry(generation: 5, many)]), "65 increments are named.")
     }
 
+    /// `recent` has the ID and amount of each listed increment, out of `count` increments in all.
     private static func entry(
         generation: UInt64, total: Int64 = 1, _ recent: [(UInt64, Int64)] = [(1, 1)],
         of count: UInt64 = 0

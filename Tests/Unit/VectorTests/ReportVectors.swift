@@ -25,6 +25,7 @@ enum ReportVectors {
             var content = ServerReport.Content()
             content.program = "0.1.0"
             content.disk = .init(free: 1 << 30, total: 1 << 36)
+            // 200 stands for a code that only a later version knows.
             content.healthCodes = [.diskLow, .init(rawValue: 200)]
             content.recordCounts = [
                 Scope(namespace: "menu", audience: .all): 12,
@@ -46,10 +47,12 @@ enum ReportVectors {
         try write(
             "relay-ok", "ok", report { $0.declinesRelay = true },
             "The same as report-ok, from a server that declines relayed reports.")
+        // The details are the name's length, the name, 0 for a number, and 60 as a zigzag varint.
         let issue = ReportedIssue(
             code: "not_ready", subject: "", details: [7] + "seconds".utf8 + [0, 120])
         try write("issues", "ok", report { $0.issues = [issue] }, "It has not been ready for 60 s.")
         var changed = good
+        // Byte 57 is part of the free disk space, so the report decodes but its signature fails.
         changed[57] ^= 1
         try write("changed", "refused \(Refusal.badSignature)", changed, "The first, changed.")
         try write(

@@ -17,6 +17,7 @@ struct JSONObject {
         for name in path.dropFirst() {
             found = found.flatMap { try? JSONObject($0) }?.members[name]
         }
+        // Only `null` begins with "n".
         return found?.first == UInt8(ascii: "n") ? nil : found
     }
 

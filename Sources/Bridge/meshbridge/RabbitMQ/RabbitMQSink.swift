@@ -17,7 +17,7 @@ actor RabbitMQSink: Sink {
     private var confirms = PublisherConfirms()
     /// The ids that were returned as unroutable once. They get one retry after rebinding.
     private var returnedOnce: Set<String> = []
-    /// The broker's size limit, and when it revealed it by closing the channel.
+    /// The broker's size limit, learned when an oversized message made it close the channel.
     private var sizeLimit: (bytes: Int, learned: ContinuousClock.Instant)?
 
     init(

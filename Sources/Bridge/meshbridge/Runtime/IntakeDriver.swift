@@ -29,7 +29,8 @@ struct IntakeDriver {
     /// Returns once every message, and any report of lost data (a gap), is durable.
     mutating func store(_ received: Received, from connection: SourceConnection) async throws {
         if let gap = received.gap {
-            // No standby would report this gap, so a lost lock must not stop it.
+            // Retry even after losing the source's lock to a standby bridge, because that bridge
+            // would not report this gap.
             try await monitor.retrying { try await monitor.reportGap(gap) }
         }
         if !received.supersededTopics.isEmpty {
@@ -37,7 +38,7 @@ struct IntakeDriver {
                 try await letters.supersede(subjects: received.supersededTopics)
             }
         }
-        // A row source has applied its selectors already, and keeps its own tally.
+        // A source that reads table rows has filtered them already, and counts its own matches.
         if mapper.rows == nil {
             matches.record(
                 received.messages, mapping: mapper.mapping, ownSource: mapper.identity.eventSource)

@@ -52,7 +52,7 @@ final class Monitor: Sendable {
         return reading
     }
 
-    /// Reading true confirms the pause to the operator, so the caller must deliver nothing more.
+    /// These getters also confirm an operator's pause, so on true the caller must stop delivering.
     var isPaused: Bool { update { $0.confirmOperatorPause() || $0.selfPauseReason != nil } }
     var isPausedByOperator: Bool { update { $0.confirmOperatorPause() } }
 

@@ -3,11 +3,11 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Loads and saves a sink's change feed position: at the target for a checkpointing sink, and
-/// otherwise in the mesh.
+/// Loads and saves a sink's change feed position. A *checkpointing* sink stores the position at its
+/// target, beside the delivered data. Any other sink stores it in the mesh.
 actor ProgressStore {
     private static let saveInterval = Duration.seconds(2)
-    /// How often a cursor is stored when nothing else has moved.
+    /// How often the position is saved if the feed's cursor has moved but no scope has progressed.
     private static let cursorInterval = Duration.seconds(600)
 
     private let filter: FeedFilter

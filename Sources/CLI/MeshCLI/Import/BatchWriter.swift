@@ -75,6 +75,7 @@ struct BatchWriter: Sendable {
                 size = rows.count / 2
             } catch {
                 let status = (error as? Problem)?.status ?? 500
+                // A server error leaves the outcome unknown, except 507 (Insufficient Storage).
                 if status >= 500, status != 507 { outcome.unconfirmed = rows.count }
                 outcome.failure = failure(error, rows: rows)
                 break
@@ -83,7 +84,8 @@ struct BatchWriter: Sendable {
         return outcome
     }
 
-    /// Predicts the refusal of a row that repeats a key, by a log or a grant that only adds keys.
+    /// Predicts whether a row that repeats an earlier row's key would be refused. That happens in
+    /// an append-only (log) namespace, and with a token that may only add keys.
     ///
     /// A dry run has not stored the earlier row, so this sends the row twice in one batch.
     func refusal(ofRepeated row: ImportRecord, at site: String?, isChanged: Bool) async -> Failure?

@@ -15,7 +15,8 @@ struct ExpiryCount {
     private let policy: NamespacePolicy
     private let cutoffMs: UInt64
     private var bytes: Int = 0
-    /// Prevents double counting: shards share the centre's own scope, and others during a split.
+    /// Prevents double counting. Every shard holds the scope of the centre's own site, and two
+    /// shards hold the same sites' scopes while a shard is being split.
     private var countedScopes: Set<String> = []
     private(set) var due: Int = 0
     private(set) var examined: Int = 0

@@ -5,7 +5,8 @@ import MeshTrust
 
 /// The mesh secrets (pre-shared keys of the link handshake) in a key directory, by epoch.
 ///
-/// Epochs that were created from another copy of the directory may be missing.
+/// Each rotation signs a *change*: a new secret with the next epoch. Changes made from another copy
+/// of the directory may be missing. Parameters named `served` hold what a server reports.
 struct SecretHistory {
     /// The name of the file of signed changes, in a key directory and in a data directory.
     static let file: String = "secrets"
@@ -51,7 +52,7 @@ struct SecretHistory {
                 "the server reports secret epoch \(served) and \(folder.path) has epoch \(own), but \(reason); nothing was done. Run 'meshctl keys refresh' on the host of a server that you trust, or confirm the epoch with 'meshctl keys status' at other servers and pass it as --after-epoch"
             )
         }
-        // A stolen enrol key can sign any epoch, and must not be able to exhaust them.
+        // A thief of the enrol key could otherwise sign the highest epoch and end all rotation.
         guard served - own <= UInt32(MeshSecrets.epochsMax) else {
             throw refusal("they are more than \(MeshSecrets.epochsMax) apart")
         }
@@ -76,7 +77,7 @@ struct SecretHistory {
         return change
     }
 
-    /// Adds a server's valid changes. They replace any of the same epoch that it never accepted.
+    /// Adds a server's valid changes. Each replaces the directory's change of the same epoch.
     mutating func merge(_ served: [SecretDocument]) {
         let valid: [SecretDocument] = served.filter { $0.isTrusted(under: root) }
         let own: [SecretDocument] = secrets.changes.filter { change in

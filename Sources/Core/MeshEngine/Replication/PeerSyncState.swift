@@ -5,7 +5,8 @@ internal import MeshLink
 internal import MeshReplication
 package import MeshTrust
 
-/// How many records a peer lacks, as found by anti-entropy and updated between rounds.
+/// How many records a peer lacks, as found by anti-entropy and updated between rounds. A *round* is
+/// one comparison of two servers' logs, and consists of several exchanges (*turns*).
 package struct PeerSyncState: Sendable, Equatable {
     package internal(set) var certificate: Certificate
     package private(set) var lastInSync: Instant?
@@ -14,9 +15,9 @@ package struct PeerSyncState: Sendable, Equatable {
     package private(set) var missing: UInt64?
     /// The records for the peer that arrived here while it had no link. `counted(by:)` sets this.
     package private(set) var missedUnlinked: UInt64 = 0
-    /// The totals when its last link ended; nil while it is linked.
+    /// This server's record totals when the peer's last link ended; nil while the peer is linked.
     private var snapshot: ScopeTotals.Snapshot?
-    /// The records that it missed in earlier disconnections, until a round counts them.
+    /// The records that the peer missed in earlier disconnections, until a round counts them.
     private var missedEarlier: UInt64 = 0
     private var endedAt: Instant?
     /// Whether a turn of the current round has replaced the count of earlier rounds.
@@ -44,7 +45,8 @@ package struct PeerSyncState: Sendable, Equatable {
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
         let isLast: Bool = !outcome.asksForFrontiers
         guard outcome.theyLack > 0 || isLast else { return }
-        // Zero is unreliable if the round covers only some scopes, or the peer omits paused logs.
+        // Finding nothing missing proves little if the round covers only some scopes (`windows` is
+        // above 1), or if the peer has left out logs whose replication it has paused.
         let isKnown: Bool =
             outcome.theyLack > 0 || role == .responder || (missing == 0 && missedEarlier == 0)
         if !isRoundCounted { missing = isKnown && outcome.windows == 1 ? 0 : nil }

@@ -17,6 +17,9 @@ internal import MeshTrust
 /// Broadcast never retransmits. What a peer has missed, for instance during a network partition,
 /// `AntiEntropy` finds when the link is back. It yields streams of the missing commits, which
 /// `pump` reads from the store and sends by steps 2 to 4.
+///
+/// A *fork* is two commits of one author with the same sequence number. The commit that is
+/// discarded is the *loser*, and is sent back to its author, who writes the records again.
 struct Replicator {
     private(set) var broadcast: Broadcast
     private(set) var antiEntropy: AntiEntropy
@@ -156,7 +159,7 @@ struct Replicator {
                 encoded = bytes
                 sender.send(message, encoded: bytes, to: id, &out)
             case .eager:
-                // The next round delivers it. On a metered link that could be minutes away.
+                // Out of credit: the commit waits for a round, which is rare on a metered link.
                 out.count(.pushOverLimit)
                 if link.isMetered { antiEntropy.requestRound(id) }
                 progress.missed(message, by: link.node)
@@ -226,7 +229,7 @@ struct Replicator {
         guard outcome.refusal == nil, outcome.waitsFor == nil else { return true }
         if outcome.hasGap {
             out.count(.commitsGap)
-            // A log in back-off is requested when that ends.
+            // A paused log is requested when its pause ends.
             if !receiver.pausedLogs.isPaused(message.log, now: now),
                 !storeBackOff.contains(message.log)
             {
@@ -237,7 +240,8 @@ struct Replicator {
         }
         if outcome.isDuplicate {
             out.count(.commitsDuplicate)
-            // A duplicate during a round may belong to a stream, and says nothing about the tree.
+            // A duplicate shows that the broadcast tree does not need this link, unless a round is
+            // running, whose streams can also cause duplicates.
             if isLargeSite, let link, !antiEntropy.isInRound(id) { broadcast.prune(link, &out) }
         }
         for loser in outcome.losingCommits { forward(loser: loser, from: id, links: links, &out) }

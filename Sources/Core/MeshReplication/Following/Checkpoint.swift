@@ -33,7 +33,8 @@ package struct Checkpoint: Hashable, Sendable {
     private let server: UInt64
     /// The logs that are listed individually, by scope and short hash of the author.
     private var logs: [Scope: [UInt64: DeliveredPrefix]] = [:]
-    /// The remaining logs, in compact form. Each scope's number of parts is a power of two.
+    /// The remaining logs, hashed by author into buckets (*parts*) that keep only a count and a
+    /// checksum. Each scope's number of parts is a power of two.
     private var summaries: [Scope: [Part]] = [:]
     /// Salts the checksums in `summaries`.
     private var salt: UInt64 = 0

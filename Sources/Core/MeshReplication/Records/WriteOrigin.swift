@@ -6,6 +6,7 @@ internal import MeshCore
 ///
 /// It is a label and no credential: any writer can give any origin. Layout: `RecordFormat`.
 package struct WriteOrigin: Hashable, Sendable {
+    /// Identifies the record extension that holds the name.
     private static let tag: UInt8 = 133
 
     /// Follows the syntax of site names.

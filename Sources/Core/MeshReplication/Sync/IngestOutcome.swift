@@ -20,14 +20,15 @@ package struct IngestOutcome: Sendable {
     package var provenTo: UInt64?
     /// The number of new live records.
     package var stored = 0
-    /// Whether it had records that a purge list or an erasure covers, which were discarded.
+    /// Whether some of the message's records were discarded because they are purged or erased.
     package var hasPurged = false
     /// Whether the message was discarded because earlier records of the log are missing.
     package var hasGap = false
     package var hasAdvanced = false
-    /// Whether the frontier moved past superseded counter cells that the author has to send.
+    /// Whether superseded counter records were skipped. Their author has to send them, because they
+    /// reveal increments that two servers have both applied.
     package var needsBackfill: Bool = false
-    /// Whether nothing in it was new.
+    /// Whether nothing in the message was new.
     package var isDuplicate = false
     /// What to send back, because it supersedes the peer's records or won a fork against them.
     package var evidence: [StreamRequest] = []

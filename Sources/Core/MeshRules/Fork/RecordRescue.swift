@@ -70,7 +70,9 @@ enum RecordRescue {
         }
         let inherited: Inheritance? = work.head(LogName(scope: header.scope, author: current))
             .inherits.first { $0.generation == header.author.generation }
-        // A generation whose log or lineage reaches the fork claims to have seen both branches.
+        // A write counts as having seen its own log, and the inherited parts of this node's earlier
+        // logs. If either includes the fork, new writes would claim to have seen both branches, so
+        // the node begins a new writer generation, which has new logs.
         if header.author == current
             || inherited?.through ?? 0 >= work.head(header.log).forksAt ?? .max
         {

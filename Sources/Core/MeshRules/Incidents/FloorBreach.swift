@@ -3,22 +3,23 @@
 package import MeshCore
 internal import MeshReplication
 
-/// Distinguishes an oversold counter from one that was allowed to fall below zero.
+/// Distinguishes a counter that is wrongly negative from one that was allowed to fall below zero.
 ///
-/// Each server writes its own cell of a counter. A decrement *with a floor* may spend only that
-/// server's rights, which should keep the total from becoming negative.
+/// Each server records its changes to a counter in its own record, a *cell*. Its *rights* are the
+/// part of the total that it may subtract. A decrement *with a floor* is refused if it exceeds
+/// those rights, which should keep the total from becoming negative.
 package enum FloorBreach {
     /// This record extension says that the last decrement of the cell's server had a floor.
     static let field: Extensions.Field = Extensions.Field(tag: 140, bytes: [])
 
     static func usesFloor(_ node: NodeID, among live: [HeldVersion]) -> Bool {
         let own = live.lazy.filter { $0.dot.author.node == node }
-        // A full cell is never rewritten, so it may be older than the last decrement.
+        // A server starts another cell when one is full, so only its newest cell is up to date.
         let latest: HeldVersion? = own.max { $0.record.stamp < $1.record.stamp }
         return latest?.record.extensions[field.tag] != nil
     }
 
-    /// Notes a counter that this node sells from, if a peer's cell has lowered it below zero.
+    /// Notes an incident if this node uses a floor and a peer's cell lowered the total below zero.
     static func watch(
         _ name: KeyName, before: [HeldVersion], at node: NodeID, in work: inout Workspace
     ) {
@@ -27,7 +28,7 @@ package enum FloorBreach {
         if value < 0, value < before.counterValue { work.findings.counters.insert(name) }
     }
 
-    /// The last cell of each server that sold more with a floor than it had rights to.
+    /// The last cell of each server that used a floor, yet subtracted more than its rights.
     package static func oversellers(among live: [HeldVersion]) -> [Dot] {
         guard live.counterValue < 0 else { return [] }
         let rights: CounterRights = CounterRights(live.cellsByNode)

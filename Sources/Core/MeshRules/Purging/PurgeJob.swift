@@ -5,7 +5,9 @@ package import MeshReplication
 
 /// One bounded step of a sweep, which removes the records that purge lists or erasures name.
 ///
-/// A row that has changed since the sweep read it is left alone.
+/// A *purge list* is the centre's list of obsolete records. A *hidden* row stays stored as
+/// superseded, so that it can be restored if its list is revoked. A row that has changed since the
+/// sweep read it is left alone.
 package enum PurgeJob: Sendable {
     /// Hides or removes rows within a range of a log, and drops the commits that have none left.
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
@@ -17,7 +19,7 @@ package enum PurgeJob: Sendable {
     case replaceLoser(Digest, with: CommitsMessage)
     /// Replaces a page of discarded records with those that may stay.
     case replaceDiscarded(page: Int, old: [UInt8]?, new: [UInt8])
-    /// Removes the feed's notices up to a position.
+    /// Removes the change feed's notices (keys reported without a new record) up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores the purger's progress.
     case metadata(String, [UInt8])

@@ -11,8 +11,9 @@ package struct RequestTrace: Hashable, Sendable {
     package let fingerprint: RequestFingerprint
     /// The timestamp of the earliest known attempt.
     package let origin: HybridTime
-    /// Dots that follow an attempt: a write that has seen one is later than the request. The first
-    /// is where the earliest attempt began. Empty for logs and counters, which need no order.
+    /// Log positions at or just after an attempt. A write whose author had seen any of them is
+    /// later than the request. The first anchor is where the earliest attempt began. Log entries
+    /// and counters need no order, and have no anchors.
     package let anchors: [Dot]
 
     package init(fingerprint: RequestFingerprint, origin: HybridTime, anchors: [Dot]) {

@@ -14,7 +14,7 @@ package struct Receipt: Sendable {
     package let isNew: Bool
     /// For a counter, its value at this node after the write.
     package let value: Int64?
-    /// The receipt number, if the write asked for one.
+    /// The consecutive number for a sales receipt, if the write asked for one.
     package var number: SerialNumber?
     private let tag: String?
 
@@ -37,7 +37,8 @@ package struct Receipt: Sendable {
     /// Whether `etag` can be computed from `live`.
     package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
 
-    /// The form that is stored for retries. It shortens `live`, which has a dot for every field.
+    /// The form that is stored for retries. It shortens `live`, because a JSON object whose fields
+    /// merge separately has one live version for each field.
     package var compacted: Receipt {
         guard live.count > Self.liveMax else { return self }
         var last: [Author: Dot] = [:]

@@ -9,7 +9,8 @@ internal import MeshProcess
 /// The local time at which scheduled content releases are activated. It is extrapolated from the
 /// engine's last reading, so a step of the system clock has no effect until the engine has seen it.
 struct ContentClock {
-    /// An activation is undone only if it is this early, which exceeds the tolerated clock skew.
+    /// A release that a wrong clock activated early is reverted only if its scheduled time is still
+    /// more than this far ahead. The margin exceeds the tolerated clock skew.
     private static let undoMarginSeconds: Int64 = 300
 
     var reading: ClockReading?

@@ -34,7 +34,7 @@ package struct ErasureService: Sendable {
         return preview
     }
 
-    /// Stores a signed erasure. The signature is the authorisation; the keys are never here.
+    /// Stores an erasure. The operator's signature authorises it; no server has the signing key.
     package func submit(_ bytes: [UInt8]) async throws -> (view: ErasureView, isNew: Bool) {
         let root = store.identity.root
         let erasure: Erasure

@@ -5,7 +5,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Names the servers in acknowledgements. Storing any certificate invalidates the cached names.
+/// Looks up the site and name of each server that a write's acknowledgement lists. The names come
+/// from certificates, so storing any certificate invalidates the cache.
 final class ServerNames: Sendable {
     private struct Cache {
         var version: Int = 0

@@ -19,7 +19,8 @@ final class SpoolSpace: Sendable {
         (self.bytesMax, self.reserve) = (bytesMax, reserve)
     }
 
-    /// Reserves space. All files together get at most half of the free space, to spare the records.
+    /// Reserves space. The files may not exceed the space that is still free, so together they take
+    /// about half of the available space at most, and leave the rest to the records.
     func claim(_ count: Int) throws(MeshError) {
         var disk = statvfs()
         let free =

@@ -8,6 +8,8 @@ internal import MeshSQL
 ///
 /// A write only marks its leaf in the table `dirty`. Hashes are computed in a batch when
 /// anti-entropy needs them. Until the result is persisted, readers overlay it on the stored trees.
+///
+/// In SQL, `place` is a node's index in its level, `sum` a checksum, and `gone` NULL if live.
 struct DigestRefresh {
     struct NodeKey: Hashable, Comparable {
         let log: LogKey

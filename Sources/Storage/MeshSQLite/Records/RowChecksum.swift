@@ -65,8 +65,8 @@ struct RowMetadata {
     let sequence: UInt64
     let id: Digest
     var merge: UInt8
-    /// For a superseded record: the feed position of that event, the quota under which it is
-    /// retained, and the log and sequence number of its successor.
+    /// For a superseded record: the feed position at which it was superseded, the quota under which
+    /// it is retained (`undo`), and the log and sequence number of its successor.
     var superseded: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
 
     var checksum: UInt64 {

@@ -9,6 +9,10 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Decodes the record, commit and log rows of one snapshot, and collects those that are corrupt.
+///
+/// The table `batch` holds commits, and `damage` the *holes*: records to refetch from a peer.
+/// `arrival` and `gone` are the feed positions at which a record was stored and superseded, `by_*`
+/// names its successor, `undo` is the quota that retains it, and `sum` is the row's checksum.
 final class RowVerifier {
     private(set) var corruptItems: Set<CorruptItem> = []
     /// The first record that a commit lists but the index does not find, apart from known holes.
@@ -178,6 +182,7 @@ final class RowVerifier {
             let proof = try? CommitProof(from: &reader, count: decoded.count),
             let parity = LeafParity(stored: parity, count: decoded.count)
         else {
+            // `last` may be corrupt too, so limit the range to a commit's 1,024 records.
             report(.commit(log, first...max(first, min(last, first &+ 1023))))
             return nil
         }

@@ -30,7 +30,8 @@ enum SQLiteLogs {
         .flatMap(\.self)
     }
 
-    /// The stored Merkle root is zero without live records, but is stale if a leaf is dirty.
+    /// A log without live records has a Merkle root of zero. If the table `dirty` shows that the
+    /// stored root is outdated, this looks for a live record (`gone IS NULL`) instead.
     static func hasLiveRecords(_ log: LogKey, _ db: Database) throws -> Bool {
         try db.first(
             """

@@ -300,7 +300,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// Ignores errors: a busy reader or full disk only delays it, and the guard records corruption.
+    /// Ignores errors: a busy reader or a full disk only postpones the checkpoint, and
+    /// `CorruptionGuard` records any corruption.
     func checkpointIfPossible(_ kind: WALCheckpoint = .truncate) {
         guard let reserve = writer.withLock({ $0.reserve }),
             !reserve.isScarce || (try? guarded { try pool.read(reserve.allowsCheckpoint) }) == true
@@ -345,7 +346,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try? corruptionGuard.load()?.checkPaths()
         // Every commit is durable in the log, which the next start replays.
         try? checkpoint(.truncate)
-        // If the marker outlives the log, the next start does a needless but harmless rebuild.
+        // Remove the marker that says that the write-ahead log is not empty. If that fails, the
+        // next start does a needless but harmless rebuild.
         try? corruptionGuard.load()?.unmarkLog()
         pool.close()
         corruptionGuard.load()?.detach()

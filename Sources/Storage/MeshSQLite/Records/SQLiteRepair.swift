@@ -7,6 +7,9 @@ internal import MeshSQL
 
 /// Writes the rows of commits and of lost records (`damage`), and restores what other rows imply:
 /// Merkle trees, and a log's first and last commit. `DatabaseRebuild` handles corrupt pages.
+///
+/// The table `batch` holds commits, `beginning` a copy of each log's first header, and `dirty` the
+/// Merkle leaves to rehash. A record is live if `gone` is NULL.
 enum SQLiteRepair {
     /// Discards every Merkle tree, so that it is recomputed from the records on its next use.
     static func resetDigests(_ db: Database) throws {

@@ -21,9 +21,10 @@ package struct SQLiteHost: Sendable {
     }
 }
 
-/// A server's store, rebuilt on opening if its database is corrupt.
+/// A server's store, rebuilt on opening if its database is corrupt. A rebuild copies what it can
+/// salvage into a new file, the *draft*, which then replaces the database.
 package struct RecoveringStore: NodeStorage {
-    /// The disk counts as full below the first amount, until the second can be allocated.
+    /// The disk counts as full below `lowSpace`, until `sufficientSpace` can be allocated.
     private static let lowSpace = SpaceReserve.byteCount + (64 << 10)
     private static let sufficientSpace = SpaceReserve.byteCount + (1 << 20)
 
@@ -46,7 +47,7 @@ package struct RecoveringStore: NodeStorage {
     ) throws -> RecoveringStore {
         let files = DatabaseFiles(database: path, disk: host.disk)
         if !host.isReadOnly {
-            // A draft that stays only takes space, which must not prevent the start.
+            // A draft that cannot be deleted only takes space, which must not prevent the start.
             try? files.discardDraft()
             try files.installCommittedDraft()
         }
@@ -78,7 +79,7 @@ package struct RecoveringStore: NodeStorage {
                 )
             }
             notify(.rebuildStarted(corruption))
-            // The next start discards a draft that stays.
+            // If deleting the draft fails, the next start tries again.
             defer { try? files.discardDraft() }
             let (report, repairs) = try DatabaseRebuild(
                 target: files.draft, identity: identity, cipher: cipher, host: host,

@@ -35,6 +35,7 @@ package struct DiscardedRecords {
             for index in retained.indices.reversed() {
                 let period: Duration = period(of: retained[index])
                 guard clock.canMeasure(period) else { continue }
+                // A time of 0 means that no trusted clock has dated the record yet.
                 if retained[index].time == 0 || retained[index].time > clock.now {
                     retained[index].time = clock.now
                 }
@@ -63,7 +64,8 @@ package struct DiscardedRecords {
                 != true
     }
 
-    /// A corrupt page is reported and has no records. A corrupt directory hides no page.
+    /// Visits the archive's pages, including any that a corrupt directory fails to list. A corrupt
+    /// page is reported, and passed to `body` without records.
     private func forEachPage(_ body: (Int, [UInt8]?, [DiscardedRecord]) throws -> Void) throws {
         let count: Int = try directory().pageSizes.count
         for page in 0... {

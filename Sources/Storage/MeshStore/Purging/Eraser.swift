@@ -36,10 +36,10 @@ package struct Eraser: Sendable {
         }
     }
 
-    /// Removes the covered records of a scope: live ones, superseded ones, and the losers of forks.
+    /// Removes a scope's covered records: live, superseded, or in a commit that a fork discarded.
     ///
-    /// Erasures hold only hashes of keys, so this reads the whole scope. The keys remain in the
-    /// feed's notices until `PurgeJobs.forgetNotices` removes those.
+    /// Erasures hold only hashes of keys, so this reads the whole scope. The keys remain in notices
+    /// (change feed entries without a record) until `PurgeJobs.forgetNotices` removes those.
     ///
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
     package func removeRows(

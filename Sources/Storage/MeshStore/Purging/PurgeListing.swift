@@ -45,6 +45,7 @@ struct PurgeListing {
     /// - Returns: Whether a list has grown.
     @discardableResult
     private func run(_ plan: inout some PurgePlan) throws -> Bool {
+        // After the loop, this holds the ends of the old logs that are no longer stored here.
         var forgotten = scan.summarised
         for (log, head) in scan.logs {
             forgotten[log.author] = nil

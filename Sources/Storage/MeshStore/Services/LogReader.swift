@@ -4,7 +4,7 @@ package import MeshCore
 package import MeshReplication
 internal import MeshRules
 
-/// Answers queries about the stored logs.
+/// Answers queries about the stored logs. A log's frontier is the sequence number it has reached.
 package struct LogReader: Sendable {
     private let source: StoreReader
     private let mesh: MeshID
@@ -50,14 +50,15 @@ package struct LogReader: Sendable {
         }
     }
 
-    /// The age of a log's first stored commit after a position, at milliseconds since 1970.
+    /// The age of a log's first stored commit after `position`. `now` is Unix time in milliseconds.
     package func age(of log: LogName, after position: UInt64, at now: UInt64) throws -> Duration {
         try source.read { snapshot -> Duration in
             guard
                 let commit = try snapshot.commits(of: log, after: position, limit: 1).commits.first,
                 let row = try snapshot.rows(of: log, in: commit.header.range).first
             else { return .zero }
-            // An automatic record has the timestamp of the version that it replaced.
+            // A record that no client wrote, such as the tombstone of an expired key, has the
+            // timestamp of the version that it replaced. Its time of arrival is used instead.
             if row.held.record.isAutomatic { return row.position.age(at: now) }
             return .milliseconds(now - min(now, row.held.record.stamp.milliseconds))
         }
