@@ -18,7 +18,7 @@ package struct ConnectorErasures: Codable, Equatable, Sendable {
         namespaces.contains(namespace) && (sites.isEmpty || site.map(sites.contains) ?? true)
     }
 
-    /// A receipt's key is this prefix and the scope. Its value is the feed progress of erasures.
+    /// A receipt's key is this prefix and the scope. Its value says how many erasures are done.
     package static func receiptPrefix(bridge: String, connector: String) -> String {
         "erased/\(bridge)/\(connector)/"
     }

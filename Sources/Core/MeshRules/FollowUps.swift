@@ -8,6 +8,10 @@ internal import MeshTrust
 /// The work that jobs leave for the later phases of their transaction, because it needs more reads.
 ///
 /// Components only add to it. `RecordTransaction` takes one maintenance job after another from it.
+///
+/// A log's first commit holds its *lineage*: the node's earlier logs whose records it may
+/// supersede. A *lineage summary* is a log without records that lists old logs, so they can be
+/// dropped.
 struct FollowUps {
     /// The requests that may have been applied twice.
     var retries: RetryRepair
@@ -23,9 +27,9 @@ struct FollowUps {
     private var corruptCommits: [LogName: Set<UInt64>] = [:]
     /// Nodes whose enrolment keys were retired.
     private var retiredNodes: Set<NodeID> = []
-    /// Logs of revoked nodes for which a list of valid commits has arrived.
+    /// Logs of revoked nodes whose inventory (list of valid commits) has arrived.
     private var inventoriedLogs: Set<LogName> = []
-    /// Dots that no longer supersede what they did.
+    /// Sequence numbers whose records no longer supersede others, after a fork or a revocation.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
     private var changedLineages: Set<LogFamilyID> = []
     private var truncatedLogs: Set<LogName> = []
@@ -67,14 +71,14 @@ struct FollowUps {
         corruptCommits.merge(commits) { $0.union($1) }
     }
 
-    /// Queues what a range of a log had superseded for restoration. A log's ranges merge into one.
+    /// Queues the restoration of the records that `range` superseded. A log's ranges are merged.
     mutating func restoreRecords(supersededBy range: ClosedRange<UInt64>, of log: LogName) {
         let known: ClosedRange<UInt64> = voidedRanges[log] ?? range
         voidedRanges[log] =
             min(known.lowerBound, range.lowerBound)...max(known.upperBound, range.upperBound)
     }
 
-    /// A first commit was removed or replaced, so any superseded record of the node may be live.
+    /// Notes that a node's lineage in a scope has changed, which may revive its superseded records.
     mutating func noteChangedLineage(of family: LogFamilyID) { changedLineages.insert(family) }
 
     mutating func noteFinished(_ cleanup: RevocationCleanup) {
@@ -102,7 +106,7 @@ struct FollowUps {
 
     var needsRestoration: Bool { !voidedRanges.isEmpty || !rewrites.isEmpty }
 
-    /// The job also loads the keys of the rewrites, which are due when it has finished.
+    /// The returned job also loads the keys of `rewrites`. Call `takeRewrites` when it is done.
     mutating func takeRestoration(_ context: RuleContext) -> Restoration {
         defer { (voidedRanges, changedLineages, truncatedLogs) = ([:], [], []) }
         return Restoration(

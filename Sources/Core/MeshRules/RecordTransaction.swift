@@ -20,8 +20,11 @@ package struct RecordTransaction: Sendable {
     /// The work that waits for the next reads. Phases run in this order, and only if needed.
     private indirect enum Phase {
         case runningJobs
+        /// Writes records again as this node's own, because their signed commit is corrupt.
         case rewritingUnproven(UnprovenRewrite)
+        /// Drops the oldest superseded records.
         case trimming(HistoryTrim)
+        /// Rebuilds this node's corrupt commits, and signs them again.
         case resigning(CommitResigning)
         case revoking(RevocationCleanup)
         case restoring(Restoration)
@@ -158,14 +161,16 @@ package struct RecordTransaction: Sendable {
         if Quarantine(work.corruption).hitsLogHead(of: writer.author.initial) {
             writer.author.leaveInitialGeneration(in: &work)
         }
-        // After a clock jump the machine may have been restored from a snapshot. Feed positions
-        // that follow the clock are not issued twice, so consumers can keep their cursors.
+        // After a clock jump the machine may have been restored from a snapshot. Positions in the
+        // change feed derive from the clock, so none is reused unless the feed is ahead of the
+        // clock. Only then does the feed need a new epoch; otherwise consumers keep their cursors.
         if input.hasClockJumped {
             writer.author.leaveInitialGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
         }
     }
 
-    /// Drafts are signed before any job that reads this node's commits or may end its generation.
+    /// Local writes collect in drafts (unsigned commits). These are signed before any job that
+    /// reads this node's commits or may end its generation.
     private mutating func runJobs() {
         let requests = RequestWriter(context, input: input)
         var ingester = CommitIngester(context, input: input)

@@ -17,9 +17,11 @@ package protocol CatchUpMarker: Sendable {
 
 /// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
 ///
-/// Until then, a key that looks absent may exist at a peer. The server may also have spent rights
-/// to decrement bounded counters that it still seems to have, so it must not use them. A marker
-/// file persists the first condition across restarts, and a `CopyNote` the second.
+/// Until then, a key that looks absent may exist at a peer. A marker file keeps this state across
+/// restarts. A scope of tokens, revocations or policies is *unconfirmed* while it may lack records.
+///
+/// The database may also lack decrements, and so overstate this server's *rights*: the amount that
+/// it may subtract from a bounded counter. A `CopyNote` stores whether the rights are safe to use.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
@@ -65,7 +67,7 @@ final class CatchUpMonitor: Sendable {
     }
 
     /// Blocks the use of counter rights if the database may lack decrements. An unreadable note
-    /// counts as absent, so that a failing file alone does not stop sales.
+    /// counts as absent, so that a read error alone does not block decrements.
     private func withholdRights() throws {
         var stored: [UInt8]?
         defer { if note.mayLackSales(stored: stored) { store.rights.apply(.unconfirmed) } }

@@ -23,6 +23,7 @@ final class ProcessState: Sendable {
         var vmClock: VMClock?
         /// Whether the hypervisor has reported a restore since the last transaction began.
         var isRestored: Bool = false
+        /// Differs between the database and a copy of it; `originID` likewise for the directory.
         var copyID: UInt64 = 0
         var originID: UInt64?
         var stamp: HybridTime = HybridTime(0)
@@ -74,8 +75,8 @@ final class ProcessState: Sendable {
 
     func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
         let now = milliseconds
-        // IDs of receipt series and rights transfers also derive from these bits. Two copies of a
-        // virtual machine must not share them, so none are drawn in advance.
+        // These bits also yield the IDs of number series and of transfers between servers' counter
+        // quotas. They are drawn only now, so two copies of a virtual machine do not share them.
         let bits = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
         let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
@@ -110,7 +111,7 @@ final class ProcessState: Sendable {
                 values.written = 0
             }
             for message in outcome.committed where message.author.generation == values.generation {
-                // Bounded: this process has written each of these sequence numbers.
+                // Bounded: the sum counts records that this node wrote, which stays far below 2^64.
                 values.written += message.through - message.after
             }
             values.epoch = outcome.epoch ?? values.epoch
@@ -126,7 +127,8 @@ final class ProcessState: Sendable {
 
     // MARK: Detecting rollbacks
 
-    /// Records how far the store has come, so that the next process can detect a rollback.
+    /// Saves the *start mark*, the store's progress, in RAM that outlives this process. If the next
+    /// process finds the store behind the mark, the disk was rolled back.
     func saveStartMark(at position: FeedPosition) {
         values.withLock {
             let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)

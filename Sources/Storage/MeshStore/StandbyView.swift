@@ -18,7 +18,7 @@ package protocol StandbyStore: Sendable {
 
     func erasureMarks() throws -> ErasureMarks
 
-    /// Tells the holder that this host's files hold nothing of these erasures.
+    /// Tells the active server that this host's files no longer contain the erased records.
     func confirm(_ marks: ErasureMarks)
 
     var site: String { get }
@@ -44,7 +44,7 @@ package struct FeedEnd: Equatable, Sendable {
 package final class StandbyView: IndexSource {
     package let epoch: [UInt8]
     private let store: any StandbyStore
-    /// A new root document restarts the holder, which begins another epoch.
+    /// Fixed, because a new root document restarts the active server, which begins another epoch.
     private let root: RootDocument
     private let end: Mutex<FeedPosition>
     private let failure: Mutex<StoreError?> = Mutex(nil)
@@ -131,6 +131,7 @@ package final class StandbyView: IndexSource {
             .first?.policy.scope(of: namespace, site: store.site)
     }
 
+    /// The oldest position from which the feed still reports every removal.
     private static func horizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
         let stored: [UInt8]? = try snapshot.metadata(PurgeState.horizonKey)
         return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning

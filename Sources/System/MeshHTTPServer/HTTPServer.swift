@@ -101,7 +101,7 @@ package final class HTTPServer: Sendable {
     }
 
     private func bind(_ endpoint: Endpoint, _ open: OpenConnections) async throws -> any Channel {
-        // A smaller buffer would divide a plain head between two reads.
+        // The fast parser, `PlainHead`, needs a request's whole head to arrive in one read.
         let buffers = AdaptiveRecvByteBufferAllocator(
             minimum: PlainHead.bytesMax, initial: PlainHead.bytesMax, maximum: 1 << 16)
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -135,7 +135,7 @@ package final class HTTPServer: Sendable {
 
     private func prepare(_ channel: any Channel) throws {
         let pipeline = channel.pipeline.syncOperations
-        // Without a connection limit, a paused reader such as a pager keeps nobody else out.
+        // A client that stops reading (a pager, say) times out only if connections are limited.
         let monitor = TransferMonitor(limitsResponses: connections != nil, onTimeout: onTimeout)
         try pipeline.addHandler(monitor)
         if let encryption { try pipeline.addHandler(try encryption()) }

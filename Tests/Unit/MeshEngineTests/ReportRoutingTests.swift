@@ -93,9 +93,9 @@ private final class ReportNetwork {
 /// When the centre is sharded into partitions, each central server's health report should reach
 /// those that need it exactly once. A third server relays it only if there is no direct link, or
 /// for a server of an older release.
-@Suite struct `Reports of partitions` {
+@Suite struct `Health reports of a sharded centre` {
     @Test(arguments: [2, 6])
-    func `reach each other partition once, and only their own sites`(count: Int) throws {
+    func `reach every other partition once, but not that partition's sites`(count: Int) throws {
         let centres: [String] = (0..<count).map { "p\($0)/a" }
         let network = try ReportNetwork(centres + ["s1/a"])
         for one in centres {
@@ -107,9 +107,10 @@ private final class ReportNetwork {
         #expect(network.received["p1/a"] == centres.filter { $0 != "p1/a" })
     }
 
-    @Test func `cross the gateways of partitions with two servers once`() throws {
+    @Test func `reach every server once if only the partitions' gateways are linked`() throws {
         let names: [String] = ["p0/a", "p0/b", "p1/a", "p1/b", "p2/a"]
         let network = try ReportNetwork(names)
+        // Each server `a` is its partition's gateway. A server `b` is linked only to its own `a`.
         for (one, other) in [(0, 1), (2, 3), (0, 2), (0, 4), (2, 4)] {
             try network.link(names[one], names[other])
         }

@@ -43,6 +43,7 @@ import Testing
         let id = write(.entry)
         oracle.noteArrivals { _ in [id] }
         oracle.postponeDeadlines(days: 10)
+        // A 10-day delay from day 0 still meets the deadline of day 12. From day 11 it does not.
         #expect(oracle.postponedCount == 0)
         oracle.today = 11
         oracle.postponeDeadlines(days: 10)
@@ -81,6 +82,8 @@ import Testing
         #expect(audit(day: 4, shows: [id])?.hasSuffix("was replaced") == true)
     }
 
+    /// An archive is an external system's copy of the log entries, and a mirror its copy of the
+    /// registers. Entries expire only on servers, but an erasure must reach the archive too.
     @Test mutating func `requires an archive to keep expired entries and drop erased ones`() throws
     {
         let id = write(.entry)

@@ -26,7 +26,8 @@ private let orders = Scope("orders@site/s1")!
         identity = mesh.identity("neighbour")
     }
 
-    /// Returns the neighbour's store, in which the second commit of each scope is corrupt.
+    /// Returns the neighbour's store, in which the second commit of each scope is corrupt. The
+    /// table `batch` holds the commits, and `first` is a commit's first sequence number.
     private func corruptNeighbour() async throws -> Store {
         let store = try mesh.store(identity)
         for scope in [prices, orders] {

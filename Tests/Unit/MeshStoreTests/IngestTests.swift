@@ -164,6 +164,7 @@ private let policies: [String: NamespacePolicy] = [
         _ = try await ingest(two, long)
         for _ in 0..<4 { _ = try await one.reconcile(with: two) }
         #expect(try one.root(of: prices) == two.root(of: prices))
+        // The common record remains, with the 2 or 5 records of whichever branch has won.
         #expect([3, 6].contains(try one.reader.liveCount(in: prices)))
         #expect(try one.reader.logs.forkedAuthors() == [writer.author])
         // A new server reaches the same state.
@@ -211,7 +212,7 @@ private let policies: [String: NamespacePolicy] = [
     }
 
     @Test(.enabled(if: runsSlowTests))
-    func `keeps records provable if both branches of a fork share a transaction`()
+    func `can still replicate its records after one transaction ingests both sides of a fork`()
         async throws
     {
         for seed in 0..<4 {

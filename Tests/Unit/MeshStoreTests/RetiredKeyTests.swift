@@ -20,7 +20,9 @@ private let prices = Scope("prices@site/s1")!
     private let rogue: DataDirectory.Identity
     private let witness: DataDirectory.Identity
 
-    /// Creates an honest server, one enrolled with a stolen key, and a witness with both's records.
+    /// Creates an honest server, a rogue server that was enrolled with a stolen key, and a witness
+    /// that has the records of both. The honest server sets soup to 4, and the rogue overwrites it
+    /// with 0 and adds tea.
     init() async throws {
         mesh = try TestMesh()
         let centre = try await mesh.centre(["prices": .prices])

@@ -13,7 +13,7 @@ actor SinkConnection {
     private var nextKeepAlive = ContinuousClock.now
     private var unreportedGap: DataGap?
 
-    /// Whether the progress is at the target, so that a new connection must start from it.
+    /// Whether the target stores the feed position, so that each new connection must load it.
     nonisolated var isCheckpointing: Bool { sink is any CheckpointingSink }
     var window: SendWindow { get async { await sink.window } }
 

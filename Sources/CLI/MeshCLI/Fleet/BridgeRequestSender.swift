@@ -49,7 +49,8 @@ extension BridgeCommand {
 }
 
 extension ConnectorStatus {
-    /// Throws if the bridge is too old for requests. It would run them late, after an upgrade.
+    /// Throws for release 0.2.0, which reports no `instance` and ignores requests. A stored request
+    /// would otherwise take effect unexpectedly, when the bridge is upgraded.
     func requireRequestSupport() throws {
         guard instance == nil else { return }
         throw Failure(

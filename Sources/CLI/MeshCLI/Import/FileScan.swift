@@ -2,7 +2,7 @@
 
 import MeshTable
 
-/// The first pass of an import, which finds what the file alone can show before any row is sent.
+/// The first pass of an import. It checks and counts the file's rows before any is sent.
 struct FileScan {
     private static let sampleCount: Int = 5
 

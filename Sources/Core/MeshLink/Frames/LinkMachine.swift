@@ -93,8 +93,8 @@ package struct LinkMachine: ~Copyable {
     /// The bytes to send as soon as the connection is open.
     package func opening() -> [UInt8] { isInitiator ? preamble() : [] }
 
-    /// Gives up on a dialled peer that has sent nothing, and returns bytes that make a web server
-    /// respond; nil in any other state.
+    /// Gives up on a dialled peer that has sent nothing; nil in any other state. The returned bytes
+    /// complete an HTTP request, so that a web server at that address responds and is recognised.
     package mutating func probe() -> [UInt8]? {
         guard isInitiator, phase == .preamble, received.isEmpty else { return nil }
         phase = .probing
@@ -271,6 +271,7 @@ package struct LinkMachine: ~Copyable {
         if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.shortHash {
             throw .root("its version \(root.version) differs from this server's")
         }
+        // A root document that lacks its allowlist counts as older than the complete same version.
         let isPeerOlder = (hello.rootVersion, hello.isRootComplete ? 1 : 0) < (root.version, 1)
         let isPeerNewer = (root.version, root.hasAllowlist ? 1 : 0) < (hello.rootVersion, 1)
         let (sendsRoot, receivesRoot) = (

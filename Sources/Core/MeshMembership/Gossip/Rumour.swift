@@ -25,7 +25,7 @@ package enum Rumour: Hashable, Sendable {
         case suspect = 2
         case away = 3
         case vouch = 4
-        /// A vouch with the status `silent`. It has its own tag so that older servers skip it.
+        /// A vouch whose subject has missed its last ping. Older servers skip this separate tag.
         case silence = 5
     }
 

@@ -19,9 +19,10 @@ package struct QueryFootprint: Sendable {
     private static let workMax: Int = 10_000
 
     package let query: Query
-    /// The total weight of the changes in one update that are worth testing against the query.
+    /// Limits the work of testing one update. A changed row's *weight* grows with its size.
     package let weightMax: Int
-    /// The statistics in the query's warnings, by namespace. Even non-matching records change them.
+    /// The counts of field values by type on which the query's warnings depend, by namespace. Even
+    /// a record that does not match can change them.
     let counts: [String: Set<ShapeCount>]
     private let words: [ArraySlice<UInt8>]
 

@@ -3,12 +3,13 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Divides the rights to decrement a site's counters among its servers, so each can sell alone.
+/// Divides a counter's *rights* among a site's servers. Rights are the amount that a server may
+/// subtract without asking others: adding 9 at a site of three servers gives each the right to 3.
 ///
-/// The shares depend only on the key, the amount and the servers. Two servers that apply the same
+/// The result depends only on the key, the amount and the servers. Two servers that apply the same
 /// addition therefore give the same rights to the same receivers.
 package struct RightsSpread: Sendable {
-    /// A counter is spread over at most this many servers, because each enlarges its cells.
+    /// Limits how many servers get rights, because each receiver enlarges the counter's records.
     package static let serversMax: Int = 8
 
     private let servers: [UInt64]
@@ -25,12 +26,12 @@ package struct RightsSpread: Sendable {
     /// An upper bound of the transfers that one addition makes.
     package var receiverCount: Int { min(Self.serversMax, servers.count { $0 != own }) }
 
-    /// Whether the counters belong to a site of which a server is no part.
+    /// Whether `node` is outside the site whose servers get the rights.
     package func excludes(_ node: NodeID) -> Bool {
         !servers.isEmpty && !servers.contains(CounterCell.Transfer.shortID(of: node))
     }
 
-    /// The other servers' equal shares. The key's hash chooses who gets the remainder.
+    /// Gives each other server its equal part. The key's hash chooses who gets the remainder.
     package func transfers(of amount: Int64, key: RecordKey) -> [CounterCell.Transfer] {
         guard amount > 0, receiverCount > 0 else { return [] }
         let first: Int = Blake2b.hash(key.utf8).array.prefix(2).reduce(0) { $0 << 8 | Int($1) }
@@ -46,8 +47,8 @@ package struct RightsSpread: Sendable {
 
     /// Divides the rights that this server holds already.
     ///
-    /// A server outside the site gives all of them. One inside gives only to servers that never had
-    /// any, so repeating this changes nothing.
+    /// If this server is outside the site, it gives away all its rights. Otherwise it gives only to
+    /// servers that never had any, so a second call changes nothing.
     package func rebalancing(
         _ spendable: Int64, of rights: CounterRights, key: RecordKey
     ) -> [CounterCell.Transfer] {

@@ -2,10 +2,10 @@
 
 package import MeshCore
 
-/// Sequence numbers whose records no server is to keep. The article `Purging` has the format.
+/// Lists, by sequence number, the expired or obsolete records that every server must remove.
 ///
-/// Central servers write the lists of a scope as records of `_ended`. Concurrent versions
-/// merge by union.
+/// Central servers write the lists of a scope as records of the built-in namespace `_ended`.
+/// Concurrent versions merge by union. The article `Purging` has the format.
 package struct PurgeList: Hashable, Sendable {
     package static let namespace = "_ended"
     package static let contentType = "application/vnd.mesh.purge-list"
@@ -17,8 +17,8 @@ package struct PurgeList: Hashable, Sendable {
 
     /// The listed sequence numbers of one node, by writer generation.
     package private(set) var logs: [WriterGeneration: SequenceSet] = [:]
-    /// How many records of the scope the signer knew. A server that knows fewer may lack the
-    /// successors of listed versions.
+    /// How many records of the scope the list's author knew. A server that knows fewer may still
+    /// lack the newer versions that have replaced the listed records.
     package var knownCount: UInt64 = 0
 
     package init() {}
@@ -36,7 +36,8 @@ package struct PurgeList: Hashable, Sendable {
         key(of: log, part: String((sequence - 1) / span))
     }
 
-    /// The key of an extra list for a log's last expired entry whose timestamp was in the future.
+    /// The key of an extra list, which purges nothing. It names a log's last expired entry with a
+    /// future timestamp, because an erasure that selects records by time would miss such entries.
     package static func misdatedKey(of log: LogName) -> RecordKey {
         key(of: log, part: misdatedPart)
     }

@@ -119,6 +119,7 @@ package struct NamespacePolicy: Hashable, Sendable {
     /// For the centre's periodic heartbeat.
     package static let fresh = NamespacePolicy(audience: .all, writers: .central, merge: .register)
 
+    /// For the centre's lists of the obsolete records that every server removes.
     package static let purgeLists = NamespacePolicy(
         audience: .each, writers: .central, merge: .register)
 

@@ -22,6 +22,7 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     case badInventory = "bad_inventory"
     /// A policy or fleet change is not correctly signed, or has the wrong record key.
     case badPolicy = "bad_policy"
+    /// A list of the obsolete records that servers should remove is invalid.
     case badPurgeList = "bad_purge_list"
     /// An erasure is not signed by an enrol key, or has the wrong record key.
     case badErasure = "bad_erasure"
@@ -51,8 +52,8 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
 /// What must arrive before a log's next commit can be validated.
 package enum Dependency: Hashable, Sendable {
     case policy(PolicyID, namespace: String)
-    /// The revocation that refers to the list of valid commits in this commit.
+    /// The commit holds a list of a revoked server's valid commits, but the revocation is missing.
     case revocation
-    /// A record of another log, which a causal context or a new generation's lineage refers to.
+    /// A record of another log, which a record's version vector or a log's first commit refers to.
     case record(LogName, sequence: UInt64)
 }

@@ -9,7 +9,7 @@ internal import MeshCrypto
 package struct ScopeAgreement: Sendable {
     private enum Finding {
         case allEqual
-        /// The responder's roots. A scope that is not listed is empty there.
+        /// The responder's Merkle root of each scope. It has no records of an unlisted scope.
         case roots([SyncPart.ScopeEntry])
         /// The initiator's reply to those roots, which mentions every scope that differs.
         case differences(SyncTurn, numbered: [Scope])
@@ -63,7 +63,7 @@ package struct ScopeAgreement: Sendable {
                 return number != nil && part.scopeNumber == number
             }
             if isMentioned { return false }
-            // A turn near its size limit may have left parts for the next round.
+            // An unmentioned scope is equal, unless the turn may have omitted it for lack of room.
             return turn.encoded.count < SyncTuning.turnBytes / 2 ? true : nil
         }
     }

@@ -38,7 +38,8 @@ package struct SyncSession: Sendable {
         package var scopes: ScopeAgreement?
         /// The store adds this if the session has `comparesCounters`.
         package var counters: CounterComparison?
-        /// Neighbours' logs, and the ranges in which superseded cells are missing here.
+        /// The ranges of neighbours' logs in which this server lacks superseded counter records. It
+        /// requests them to detect increments that two servers have applied.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
         package init() {}
@@ -181,7 +182,7 @@ package struct SyncSession: Sendable {
     private mutating func receive(
         _ part: SyncPart, _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
-        // The two ends learn of a change of groups at different times.
+        // Skip an unshared scope without an error: the peer may not yet know that groups changed.
         if let number = part.scopeNumber, !mayShare(try scope(number)) { return }
         switch part {
         case .summary(let hash, let window):
@@ -359,7 +360,7 @@ extension SyncSession {
             if isResponse, their == nil { continue }
             let frontier = their?.frontier ?? 0
             if frontier < state.frontier {
-                // Bounded: the lesser is subtracted, and the sum saturates.
+                // Bounded: `frontier` is less than `state.frontier`, and the sum saturates.
                 if !scope.isBuiltIn { outcome.theyLack.addSaturating(state.frontier - frontier) }
                 if their?.isPaused == true {
                     outcome.pausedCount += 1
@@ -367,11 +368,12 @@ extension SyncSession {
                     outcome.streams.append(.tail(scope, state.author, after: frontier))
                 }
             } else if frontier > state.frontier {
-                // Bounded: as above.
+                // Bounded: `state.frontier` is less than `frontier`, and the sum saturates.
                 outcome.weLack.addSaturating(frontier - state.frontier)
                 if own.isPaused { outcome.pausedCount += 1 } else { behind.append(own) }
             } else if their?.hash != own.hash, state.author.generation.isSummary {
-                // A forked lineage summary can make tails differ, so it is sent without waiting.
+                // A summary log has one commit, which lists the node's earlier logs. Two versions
+                // of it can keep other frontiers from agreeing, so it is sent without waiting.
                 outcome.streams.append(
                     .commits(scope, state.author, holding: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {

@@ -17,7 +17,8 @@ struct ForkResolver {
         self.mesh = mesh
     }
 
-    /// Adds the reads that show whether a commit has lost before. Its author checks by record.
+    /// Adds the reads that show whether a commit has already lost a fork. The commit's author looks
+    /// up the ID of each record, and other nodes look up the ID of the commit.
     func addReads(of commit: Commit, to reads: inout ReadSet) {
         if commit.header.author.node == node {
             reads.losers.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })
@@ -82,7 +83,8 @@ struct ForkResolver {
                 work.moveHead(to: header, commit.signature, in: mesh, followUps: &followUps)
             }
         }
-        // Only the winning first commit determines the generation's lineage.
+        // A log's first commit holds its lineage: the node's earlier logs whose records it may
+        // supersede. Adopt the winner's lineage, and recheck what the loser's had superseded.
         if header.first == 1 {
             work.inherit(header)
             followUps.noteChangedLineage(
@@ -91,7 +93,7 @@ struct ForkResolver {
         return true
     }
 
-    /// A commit that the inventory of a revoked node does not list never wins.
+    /// If the author is revoked, a stored commit that the revocation does not list as valid loses.
     private func beats(_ stored: CommitHeader, _ new: CommitHeader, in work: Workspace) -> Bool {
         if work.isUnlisted(stored, in: mesh) { return false }
         return stored.id(in: mesh) < new.id(in: mesh)
@@ -104,6 +106,7 @@ struct ForkResolver {
         let header: CommitHeader = commit.header
         let id: Digest = header.id(in: mesh)
         if work.retainedOffsets(of: id).isSuperset(of: commit.proof.presentOffsets) { return }
+        // The range 0 to 0 marks a message of individual commits, not a contiguous part of the log.
         let fill = CommitsMessage(
             scope: header.scope, author: header.author, after: 0, through: 0, commits: [commit])
         work.change(.loser(id, of: header.author.node, fill))

@@ -5,15 +5,19 @@ internal import MeshReplication
 internal import MeshTrust
 
 /// Stores an admitted commit, and merges each of its records into the live versions of its key.
+///
+/// A node has one log per scope and writer *generation*, and starts a new generation whenever it
+/// might reuse a sequence number. A *dot* is a record's position in a log.
 struct CommitMerger {
     private let node: NodeID
     private let now: UInt64
     private let root: RootDocument
     private let ownCertificates: [Certificate]
     /// The generations in which this process has written, so that it should know all their records.
-    /// After a clock jump the initial one is excluded, since a restored snapshot explains new ones.
+    /// The current generation is left out after a clock jump: the machine may have been restored
+    /// from a snapshot, and then unknown records of that generation are expected.
     private let ownGenerations: [WriterGeneration]
-    /// Own logs that a peer has shown to continue from the very commit with which they ended here.
+    /// This node's logs for which a peer has sent commits that directly follow the last stored one.
     private var continuedLogs: Set<LogName> = []
 
     init(_ context: RuleContext, input: RuleInput) {
@@ -33,8 +37,8 @@ struct CommitMerger {
 
     /// - Parameters:
     ///   - stored: The same commit as it is held here, possibly with other records present.
-    ///   - isFill: Whether the commit lies behind the frontier. The sender is then told what
-    ///     supersedes its records.
+    ///   - isFill: Whether the commit fills a gap instead of extending the log. The sender is then
+    ///     told what supersedes its records.
     func merge(
         _ admitted: AdmittedCommit, into stored: HeldCommit?, isFill: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
@@ -147,8 +151,8 @@ struct CommitMerger {
         return true
     }
 
-    /// What a peer needs to see that a record is superseded: the winner and, unless that names the
-    /// record itself, the first commit of the winner's log, which holds its lineage.
+    /// What a peer needs to see that `winner` supersedes `dot`: the winning record and, unless that
+    /// record covers `dot` directly, its log's first commit, which lists the earlier logs.
     private static func proof(
         that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [HeldVersion]
     ) -> [StreamRequest] {
@@ -167,8 +171,8 @@ struct CommitMerger {
 
     /// Whether the order of two dots in one log may not be causal.
     ///
-    /// That is so if a record arrives in a generation of this process that did not write it. The
-    /// machine was then restored from a snapshot, or a copy of it is running.
+    /// This happens if a record arrives in one of this process's generations, although the process
+    /// did not write it. The machine was then restored from a snapshot, or a copy of it is running.
     private func mayBeConcurrent(arriving dot: Dot, with other: Dot, in scope: Scope) -> Bool {
         dot.author.node == node && other.author == dot.author
             && ownGenerations.contains(dot.author.generation)

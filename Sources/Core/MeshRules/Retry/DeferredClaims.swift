@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Duplicate increments that this node has to cancel, but cannot while its database is incomplete.
+/// Duplicate increments that this node must cancel once its new or restored database has caught up.
 ///
-/// A *claim* shows that a neighbour has counted the same retried increment. It has to be
-/// remembered, because the neighbour's later counter cells no longer list that increment.
+/// A *claim* shows that another server of the site has counted the same retried increment. Claims
+/// are kept in memory, because that server's counter record lists only its recent increments.
 package struct DeferredClaims: Sendable {
     private static let countMax: Int = 20_000
 
@@ -11,12 +11,12 @@ package struct DeferredClaims: Sendable {
 
     package init() {}
 
-    /// Whether the next transaction can cancel some of them.
+    /// Whether any claim is in a scope that has caught up, so that its duplicate can be cancelled.
     package func areDue(despite missing: MissingRecords) -> Bool {
         claims.keys.contains { !missing.mayAffect($0.scope) }
     }
 
-    /// - Returns: How many of them exceed the limit, and were dropped.
+    /// - Returns: How many of the new claims were dropped because of `countMax`.
     mutating func add(_ new: [RetryRepair.Claim], to counter: KeyName) -> Int {
         guard !new.isEmpty else { return 0 }
         let kept = new.prefix(Self.countMax - claims.values.reduce(0) { $0 + $1.count })
@@ -24,7 +24,7 @@ package struct DeferredClaims: Sendable {
         return new.count - kept.count
     }
 
-    /// Removes those that are due, and returns the repair that cancels them.
+    /// Removes the claims that are due, and returns the repair that cancels their duplicates.
     mutating func takeDue(despite missing: MissingRecords) -> RetryRepair {
         var repair = RetryRepair()
         for counter in claims.keys where !missing.mayAffect(counter.scope) {

@@ -35,7 +35,7 @@ struct RetryCorrector {
         let admission = WriteAdmission(context)
         let names: Set<KeyName> = repair.keys.union(repair.counters)
         for name in names.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
-            // A node that may no longer write leaves the duplicates to the other side.
+            // If this node may no longer write, correction is left to the other server.
             guard let policy = admission.policy(for: name.scope, in: &work) else { continue }
             if policy.policy.merge == .counter {
                 let pending: Set<Increment> = cancel(
@@ -68,12 +68,13 @@ struct RetryCorrector {
             records: 1, bytes: record.encoded.count + 4, of: scope, under: policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: scope, under: policy, merge: merge, in: &work, followUps: &followUps)
-        // A hostile peer may have named a future dot of this generation. Signing it would block
-        // this log.
+        // A hostile peer can make the context name a dot (log position) that this node has not
+        // written yet. Peers would refuse such a record, and so every later one in this log.
         guard !record.context.dots.contains(where: { $0.author == dot.author && $0 >= dot }) else {
             return
         }
-        // A record supersedes all that its generation wrote before. A true sibling must survive.
+        // A record also supersedes the key's earlier versions in its own log. Write nothing if that
+        // would remove a concurrent value that the correction is not meant to replace.
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
         let generations: ScopeGenerations = writer.generations(of: scope, in: work)
@@ -99,7 +100,8 @@ struct RetryCorrector {
             duplicates, of: writer.author.current, among: work.live(counter).writtenCells,
             isComplete: !missing.mayAffect(scope))
         for cell in plan.corrections {
-            // Each cell gets its own commit, or the next one would keep it from being sent.
+            // A cell is this node's subtotal of the counter. Each gets its own commit, because a
+            // commit may omit a record that a later record of the same commit supersedes.
             writer.signDrafts(in: &work)
             let dot: Dot = writer.nextDot(
                 of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)

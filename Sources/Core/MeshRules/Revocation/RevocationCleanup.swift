@@ -7,8 +7,7 @@ internal import MeshTrust
 /// Archives and removes the invalid records of revoked nodes: those beyond the revocation's cutoff
 /// for their log, and those whose commit is missing from its inventory of valid commits.
 ///
-/// `Restoration` runs only after all of them are gone, so the order of nodes and logs is
-/// irrelevant.
+/// `Restoration` runs only after all removals, so the order of nodes and logs is irrelevant.
 struct RevocationCleanup {
     private enum Phase {
         /// Waits for the logs of the revoked nodes.
@@ -27,7 +26,8 @@ struct RevocationCleanup {
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
     /// The logs whose heads must move back.
     private(set) var truncatedLogs: Set<LogName> = []
-    /// Nodes that lost the first commit of a log, and with it what that generation inherited.
+    /// The nodes and scopes in which a log lost its first commit. That commit holds the *lineage*:
+    /// the list of the node's earlier logs whose records this log may supersede.
     private(set) var changedLineages: Set<LogFamilyID> = []
 
     /// Returns nil if there is nothing to do.

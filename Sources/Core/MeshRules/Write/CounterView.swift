@@ -5,12 +5,13 @@ internal import MeshReplication
 
 /// The cells (per-node subtotals) of a counter, reduced to what one increment needs.
 ///
-/// A node that restarts often leaves many full cells that never change. Those that no other cell
-/// refers to are *settled*, and appear here only as a cached sum.
+/// A cell is full after 64 writer generations, so a node that restarts often leaves many cells that
+/// never change. Full cells that no other cell refers to are *settled*, and their sum is cached.
 struct CounterView {
-    /// The live versions that the increment may have to join, replace or recognise.
+    /// The live records that the increment may update, or in which a retry may already be listed.
     let active: [HeldVersion]
-    /// Cells with the same value and rights as all live ones.
+    /// The active cells and the cached sums. They yield the same value as all live cells, and the
+    /// same rights (the amount that each node may subtract).
     let cells: [(node: NodeID, cell: CounterCell)]
 
     init(
@@ -46,12 +47,12 @@ final class CounterSummary: Sendable {
     /// The approximate memory use, measured in set elements.
     var size: Int { 64 + settled.size }
 
-    /// Returns false also if another cell may have settled.
+    /// Whether the summary is valid and no version was added, which might let another cell settle.
     func isCurrent(for live: [HeldVersion]) -> Bool {
         live.count == versionCount && unsettled(of: live) != nil
     }
 
-    /// The other versions; nil if a settled cell is gone, or another cell now refers to one.
+    /// The versions that are not settled; nil if a settled cell is gone or is now referred to.
     func unsettled(of live: [HeldVersion]) -> [HeldVersion]? {
         let rest: [HeldVersion] = live.filter { sources[$0.dot] != $0.id }
         let isValid: Bool =

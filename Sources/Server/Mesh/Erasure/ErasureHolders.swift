@@ -20,7 +20,7 @@ struct ErasureHolders {
         let isMember: Bool
         /// Whether its version is too old to replicate erasures.
         let lacksErasures: Bool
-        /// Whether its version ignores the copy of an erasure that is sent to former holders.
+        /// Whether its version misses the erasures of scopes that it no longer replicates.
         let lacksCopies: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
@@ -120,8 +120,8 @@ struct ErasureHolders {
         holders(of: scope).filter(\.isMember)
     }
 
-    /// The servers that have or had the scope. If all shards of the centre store it, each lists
-    /// only its own sites' servers, because only their confirmations reach it.
+    /// The servers that have or had the scope. Each shard of the centre receives confirmations only
+    /// from the sites that it serves, so for a scope that all shards store it lists only those.
     private func holders(of scope: Scope) -> [Server] {
         let fleet: FleetState = store.fleet.state
         let all: [Server] = servers.filter { server in
@@ -177,7 +177,7 @@ struct ErasureHolders {
         var sites = Dictionary(grouping: holders, by: \.certificate.ticket.appSite).mapValues {
             $0.contains { $0.isMember && $0.certificate.allows(.read, scope) }
         }
-        // All shards see the centre's sinks, and their reports are summed, so only one counts them.
+        // The shards' reports are summed, so only one shard may count the centre's own sinks.
         if scope.soleSite(appSite: store.appSite) == nil, !partitions.serves(store.appSite) {
             sites[store.appSite] = nil
         }

@@ -50,7 +50,7 @@ public struct FileService: Sendable {
         }
     }
 
-    /// Reads the database.
+    /// Opens a version of a file, and blocks while it reads the database.
     ///
     /// - Parameter upload: Selects one of several concurrent versions; nil for the visible one.
     package func open(

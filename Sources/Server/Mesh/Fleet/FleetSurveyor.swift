@@ -15,6 +15,7 @@ struct HealthSurveyor: Sendable {
     let fleet: FleetSurveyor
     let monitor: HealthMonitor
     let journal: any RecoveryStatus
+    /// Why the corrupt file of local, unreplicated state could not be replaced at startup.
     let notesFailure: StoreError?
     let directory: String
     let clock: NodeClock

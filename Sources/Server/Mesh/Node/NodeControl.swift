@@ -17,7 +17,8 @@ package struct NodeControl: Sendable {
     /// Starts an anti-entropy round with every peer.
     package func syncNow() { engine.post(.syncNow) }
 
-    /// Takes this node out of the mesh for good, after which `MeshNode.run` returns.
+    /// Takes this node out of the mesh for good, after which `MeshNode.run` returns. The result
+    /// names the peer or shards that hold its records, and is nil if the departure was forced.
     package func leave(isForced: Bool) async throws(MeshError) -> String? {
         try await departure.leave(isForced: isForced)
     }

@@ -11,7 +11,7 @@ struct Ticker: Sendable {
     private static let startup: (interval: TimeAmount, period: Duration) = (
         .milliseconds(50), .seconds(2)
     )
-    /// An idle content worker is woken only at every fifth tick.
+    /// `publishMembership` also wakes the content worker, so it runs less often while that is idle.
     private static let ticksPerIdleUpdate: Int = 5
 
     let runtime: NodeRuntime

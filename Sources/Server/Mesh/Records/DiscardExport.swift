@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Renders the records that a revocation or a fork discarded, as lines for `meshctl import`.
+/// Renders discarded records as lines for `meshctl import`. Records are discarded when their author
+/// is revoked, or when its log has forked (two commits claim the same sequence number).
 struct DiscardExport: Sendable {
     private let store: StoreReader
     /// The keys that are not rendered yet, in descending order.

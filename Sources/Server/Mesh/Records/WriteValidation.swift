@@ -87,7 +87,7 @@ extension MeshWrite {
 }
 
 extension MeshWriteOptions {
-    /// Refuses a retry or a numbered write that has no idempotency key.
+    /// Requires an idempotency key for a retry, and for a write that takes a series' next number.
     func requireKey(for writes: [MeshWrite]) throws(MeshError) {
         guard idempotencyKey == nil else { return }
         if isRetry {

@@ -29,6 +29,7 @@ struct TokenResource: Sendable {
 
     /// A page cannot add a header when it displays content or follows events, so it needs a cookie.
     func beginSession(_ call: Call) throws -> Response {
+        // A paired phone gets no cookie, because every page that this server hosts could use it.
         guard call.access.session == nil else {
             throw Problem.forbidden("a cookie would let published pages use this paired session")
         }

@@ -70,7 +70,7 @@ final class Connection: Sendable {
     /// Runs statements in one round trip and returns the rows of each. Stops at the first error.
     ///
     /// - Parameter firstResultSeconds: A shorter timeout for the first statement, which must be
-    ///   quick. A pooler queues statements for a server that is down, so only that reveals it.
+    ///   quick. It detects a dead server behind a pooler, which would just queue the statements.
     func run(_ statements: [SQL], firstResultSeconds: Int32? = nil) throws(PostgresFailure)
         -> [[Row]]
     {

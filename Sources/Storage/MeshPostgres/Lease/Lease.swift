@@ -9,9 +9,12 @@ internal import Synchronization
 /// Runs a store's transactions under its lease, and renews the lease.
 ///
 /// Every writing transaction starts by locking the lease row, conditional on this process's token.
-/// The lock orders it against a takeover, so a replaced holder cannot commit. Each also advances
-/// the `CommitCounter`, which reveals the outcome of a lost COMMIT and a database that has gone
-/// back in time. Only renewals update the row. Safety does not depend on any clock.
+/// The lock orders it against a takeover, so a replaced holder cannot commit. The transaction also
+/// increments the `CommitCounter`, which shows whether an unanswered COMMIT took effect and whether
+/// the database was rolled back. Only renewals update the lease row. Safety depends on no clock.
+///
+/// In that row, `beats` counts renewals and `arrival` (`feedLimit`) is an upper bound on change
+/// feed positions. The row's `address` is its `ctid`, for which "(0,0)" means unknown.
 final class Lease: Sendable {
     private static let attemptsMax = 8
     private static let tickMilliseconds = 250
@@ -130,7 +133,7 @@ final class Lease: Sendable {
             let entry = fence(current, isLocking: true, accepted: before...before)
             return try Transaction.run(.write, on: writer, entry: entry) { transaction in
                 let result: T = try body(transaction)
-                // Bounded: it counts this store's transactions.
+                // Bounded: the count grows by one per transaction, so it stays far below 2^63.
                 let counter = CommitCounter(
                     commits: before + 1,
                     feedEnd: feedEnd.map { result[keyPath: $0] } ?? current.counter.feedEnd)
@@ -262,8 +265,9 @@ final class Lease: Sendable {
             if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
                 return
             }
-            // If this fails, the lease simply expires. It is also left to expire while an `Overlay`
-            // exists, so that version 0.2.0, which cannot read one, does not take over.
+            // If this fails, the lease simply expires. It is also left to expire if `leaseFlag` is
+            // set: the store then has `Overlay` rows, and release 0.2.0, which cannot read them,
+            // must not take over.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """

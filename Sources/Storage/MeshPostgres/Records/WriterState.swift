@@ -14,7 +14,7 @@ struct WriterState: Sendable {
     var responses: ResponseTable.Counters
     var undo: UndoLedger
     var families: [LogFamilyID: LogFamily] = [:]  // Cached log heads, by node and scope.
-    /// The row name prefix of the `Overlay`, which exists only while a long snapshot is open.
+    /// The name prefix of `Overlay` rows, which hold often-updated values during a long snapshot.
     var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
@@ -35,7 +35,8 @@ struct WriterState: Sendable {
     }
 }
 
-/// How many superseded records are retained for undo, by the quotas that they count against.
+/// Counts the superseded records that are retained so that a revocation or a fork can be undone.
+/// Each *class* has a quota. A *share* is the part of a class with one author and superseding node.
 struct UndoLedger: Sendable {
     private(set) var shares: [UndoShare: UndoUsage] = [:]
     private(set) var classes: [UndoClass: UndoUsage] = [:]

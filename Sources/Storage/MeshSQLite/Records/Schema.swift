@@ -6,10 +6,12 @@ internal import MeshStore
 /// The tables, and the connection settings. A write changes all its tables in one transaction.
 ///
 /// - `record` is ordered by `arrival`, the feed position. A live row has no `gone`. Any other was
-///   superseded at that position by the record in `by_…`, and is retained in case that is removed.
+///   superseded at that position by the record in `by_…`, and is retained so that a revocation or
+///   a fork can restore it. `undo` names the quota that such a row counts against.
 /// - `batch` holds commits and `log` the heads of logs. `beginning` repeats each log's first
 ///   commit, without which no peer accepts the rest.
-/// - `node` and `root` hold the Merkle trees, and `dirty` the leaves that have changed since.
+/// - `node` and `root` hold the Merkle trees, and `dirty` the leaves whose hashes are outdated.
+///   `place` is a tree node's index within its level.
 /// - `damage` lists the sequence numbers that digests omit until they are refetched.
 /// - `notice` holds the feed entries of removals, and `loser` the losing commits of forks.
 /// - The column `life` is a writer generation, and `sum` is the row's `RowChecksum`.
@@ -76,7 +78,7 @@ enum Schema {
             // Erasure relies on freed cells and pages being zeroed, whenever they were freed.
             try db.execute(sql: "PRAGMA secure_delete = ON")
             if !db.options.isReadOnly {
-                // Setting it again would be a write, which fails on a full disk.
+                // 2 means incremental. Setting it again would write, which fails on a full disk.
                 if try db.integer("PRAGMA auto_vacuum") != 2 {
                     try db.execute(sql: "PRAGMA auto_vacuum = incremental")
                 }

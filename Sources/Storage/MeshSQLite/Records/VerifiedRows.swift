@@ -21,6 +21,8 @@ final class VerifiedRows {
     }
 
     private static let byteCountMax: Int = 4 << 20
+    /// Selects live rows. Column 0 is the feed position, 4 the key, 5 the record's ID, 6 its bytes
+    /// and 12 the row's checksum.
     private static let select: String = """
         SELECT \(RowVerifier.recordColumns) FROM record
         WHERE scope = ? AND key = ? AND gone IS NULL
@@ -37,7 +39,7 @@ final class VerifiedRows {
             if let known = version(in: row) {
                 versions.append(known)
             } else if let version = try snapshot.verifier.record(row)?.held {
-                // A register's value is read once, by the write that supersedes it.
+                // Registers are not cached: the writer reads a value only once, to supersede it.
                 if version.merge != .register, snapshot.corruptItems.isEmpty {
                     add(version, of: row)
                 }

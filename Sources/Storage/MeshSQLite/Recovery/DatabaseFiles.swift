@@ -3,7 +3,8 @@
 internal import FoundationEssentials
 internal import MeshStore
 
-/// The files involved in a rebuild, and the crash-safe order in which they are replaced.
+/// The files involved in rebuilding a corrupt database, and the crash-safe order in which they are
+/// replaced. The *log* is SQLite's write-ahead log, and the `-ballast` file reserves disk space.
 struct DatabaseFiles {
     /// Space for the new database's log and the report.
     private static let rebuildMargin = 4 << 20

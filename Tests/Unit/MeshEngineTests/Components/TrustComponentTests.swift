@@ -58,12 +58,13 @@ import Testing
         let link = f.link()
         var credentials = CredentialExchange(limits: EngineLimits())
         credentials.add(link, &f.out)
-        // A new link has a quota of two, of which the peer's own certificate has used one.
+        // A new link may send two certificates, and the peer's own was the first. Of three more,
+        // one is therefore verified (the second effect) and two are ignored.
         for _ in 0..<3 { credentials.receive(certificate: [1], on: link.id, &f.out) }
         #expect(f.effects().count == 2 && f.out.counters[.certificateUnasked] == 2)
     }
 
-    @Test func `release a key off the local segment once for each unlock`() {
+    @Test func `return a key to a server outside the LAN only once per operator's unlock`() {
         let link = f.link()
         let key: Bytes32 = TestMesh.bytes(4, 4)
         var escrow = KeyEscrow()

@@ -5,12 +5,13 @@ internal import MeshReplication
 
 /// Limits the file chunks in flight on a link to about what the path holds without queueing.
 ///
-/// Nothing can overtake a chunk that waits in a modem or for the peer's disk. The limit is what the
-/// peer has credited within the last base round trip, plus a margin that lets the rate grow.
+/// Queued chunks delay all later messages on the link. The peer returns *credit* for the bytes that
+/// it has processed. The limit is the credit received within one base (shortest measured) round
+/// trip, plus a margin that lets the rate grow.
 struct ChunkPacer {
     private static let margin: Int = 32 << 10
     private static let bytesMax: Int = 1 << 20
-    /// Credit follows the peer's transaction, which a ping does not measure.
+    /// The peer returns credit only after storing a chunk. A ping's round trip omits that time.
     private static let storeTime: Duration = .milliseconds(20)
 
     private let estimate: Duration
