@@ -52,7 +52,7 @@ extension NodeClient {
     /// The node's current root document.
     public func root() async throws -> RootView { try await get("/v1/root") }
 
-    /// Like `root` or `submit(root:)`, but the response may lack the retained signatures.
+    /// Like `root` or `submit(root:)`, but the response may omit the root document's allowlist.
     package func minimalRoot(submitting body: [UInt8] = []) async throws -> RootView {
         let minimal: [(String, String)] = [("Prefer", "return=minimal")]
         return try await submit(body, body.isEmpty ? "GET" : "PUT", to: "/v1/root", with: minimal)

@@ -71,7 +71,8 @@ struct ResponseParts: AsyncSequence, Sendable {
         mutating func next(
             isolation: isolated (any Actor)?
         ) async throws -> HTTPConnection.Part? {
-            // Swift 6.3 miscompiles `take()` here, and apps lack the workaround of Package.swift.
+            // Avoid `take()`: Swift 6.3 miscompiles it when this code is inlined into an app, which
+            // is built without the workaround flag in our Package.swift.
             if let part = first {
                 first = nil
                 return part

@@ -154,7 +154,8 @@ package struct Diagnosis {
         return worst.flatMap { Self.failure(of: $0, subject: server.name) }
     }
 
-    /// A seed can lead to any server of a site, and after a restart that site is unknown.
+    /// Whether an address is a configured seed that may reach a server of `site`. After a restart
+    /// it is not known where a seed leads, so it counts for every site.
     private func mayLead(_ address: AddressFacts, toSite site: String) -> Bool {
         guard address.source == .seed, address.lastFailure?.cause != .ownAddress else {
             return false

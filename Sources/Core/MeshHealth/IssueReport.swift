@@ -6,8 +6,8 @@ package import MeshMembership
 
 /// Selects the findings that a server puts into its report, so that the centre shows them too.
 package enum IssueReport {
-    /// These are never sent. A delivered report disproves the first three, and its receiver derives
-    /// the others itself.
+    /// These issues are never sent. The first three say that the server is isolated, which is no
+    /// longer true if the report arrives. The receiver derives the last two itself.
     static let implied: Set<HealthIssue.Code> = [
         .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
     ]
@@ -78,7 +78,7 @@ extension [HealthIssue] {
                 added.append(issue)
             }
         }
-        // A fault is usually the cause of a stall.
+        // List the new issues before any about stalled replication, which they usually cause.
         let stall: Int? = firstIndex { $0.code.kind >= .stall && $0.code != .suspect }
         merged.insert(contentsOf: added, at: stall ?? count)
         return merged

@@ -4,6 +4,9 @@ package import MeshCore
 
 /// Detects that clients' requests are persistently refused or slow. It ignores short bursts and
 /// stray unauthenticated requests.
+///
+/// A *tally* counts one interval's requests by *flow*: the reads or the writes of one client. A
+/// *fault* is one cause of failure in one flow, and its *episode* is its recent occurrences.
 package struct RequestWatch: Sendable {
     /// A tally in which a fault occurred.
     private struct Sample {
@@ -73,7 +76,7 @@ package struct RequestWatch: Sendable {
             let failed: Int = samples.reduce(0) { $0 + $1.failures.count }
             let percent: Int = 100 * failed / max(failed, samples.reduce(0) { $0 + $1.requests })
             let isKnown: Bool = fault.flow.token != nil
-            // Clients may race for a key, but one that always loses stores nothing.
+            // `exists` is normal when clients race to create a key, unless every request fails.
             let needed: Int = fault.cause == "exists" ? 100 : Self.percentNeeded
             guard samples.count == Self.samplesNeeded,
                 isKnown

@@ -12,7 +12,8 @@ package enum LinkSpecification {
     package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
-    /// The first version that accepts an allowlist longer than `Allowlist.legacyCountMax`.
+    /// The first version that accepts an allowlist longer than `Allowlist.legacyCountMax`. That
+    /// part of the root document lists the signatures that stay valid after a key rotation.
     package static let largeRootVersion: UInt8 = 4
     /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.
     package static let preambleByteCount = 12
@@ -56,7 +57,7 @@ package enum LinkError: Error, Hashable {
     case rootWasTaken(UInt32)
     /// The peer's root document is invalid, or is not a successor of this node's.
     case root(String)
-    /// The peer's program cannot read this server's retained-signature list.
+    /// The peer's program is too old for the length of this server's allowlist.
     case rootTooLarge(peer: String, program: String)
     case badLength(Int)
     /// A frame was corrupt, replayed or out of order.

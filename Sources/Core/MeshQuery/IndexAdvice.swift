@@ -60,12 +60,13 @@ package enum IndexAdvice {
             default: false
             }
         }
+        // In a field without a declared type, only an integer beyond 64 bits is `invalid`.
         let hasLongIntegers = cells.contains { $0.shape == .invalid }
         if needsText {
             return hasLongIntegers || cells.contains(where: \.value.isNumber) ? .text : .any
         }
         if tests.contains(where: \.isRange) {
-            // `at=gte.2026` is meant for ISO 8601 dates.
+            // A range suggests numbers, unless the values are ISO 8601 dates, as for `at=gte.2026`.
             let areDates = !texts.isEmpty && texts.allSatisfy { isISODate($0.value.plainText) }
             return areDates ? .text : .number
         }

@@ -12,7 +12,8 @@ package enum Verb: UInt8, CaseIterable, Sendable {
     case govern = 3
 }
 
-/// One permission in a ticket: a verb over a namespace and an audience.
+/// One permission in a server's enrolment ticket. It allows a verb in a namespace and an audience,
+/// which is the set of servers that share the records: one site, a group of sites or `@all`.
 ///
 /// Names are matched exactly, never by prefix: a grant for site `1` does not cover site `10`.
 package struct Grant: Hashable, Sendable {

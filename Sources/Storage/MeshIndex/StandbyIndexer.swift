@@ -29,6 +29,7 @@ package struct StandbyIndexer: Sendable {
             do {
                 if try pausedUntil > .now || store.isEncrypted() {
                     try directory.remoteStore.discardQueryIndex()
+                    // Without an index this host has no erased data, so every erasure is complete.
                     store.confirm(try store.erasureMarks())
                 } else {
                     try await followEpoch()
@@ -42,6 +43,7 @@ package struct StandbyIndexer: Sendable {
         } while (try? await Task.sleep(for: Self.upkeepInterval)) != nil
     }
 
+    /// Maintains the index until reads fail, as they do after a takeover or a restore.
     private func followEpoch() async throws {
         let view = try StandbyView(of: store)
         let index = IndexFollower(of: view, path: directory.queryIndex)

@@ -58,7 +58,7 @@ package final class TrustDirectory: Sendable {
         return list
     }
 
-    /// The same list, without using or filling the cache of lists.
+    /// Like `certificates(of:_:)`, but always reads the database and does not cache the list.
     package func storedCertificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
         let stored = try db.certificateRows(of: node).compactMap(verified)
         return Certificate.newestFirst(node == own.node ? stored + [own] : stored)
@@ -114,7 +114,8 @@ package final class TrustDirectory: Sendable {
     /// The nodes whose certificates are all signed by retired keys. They are not members, and all
     /// their records are invalid.
     package func retiredNodes(_ db: some TrustRows) throws -> [NodeID] {
-        // Without the root document's allowlist, it is unknown which signatures remain valid.
+        // The allowlist names the signatures that stay valid after their key is retired. Without
+        // it, no certificate can be judged. A root document with one version has retired no key.
         if root.versions.count == 1 || !root.hasAllowlist { return [] }
         var isRetired: [NodeID: Bool] = [:]
         for (node, bytes) in try db.certificateRows() {

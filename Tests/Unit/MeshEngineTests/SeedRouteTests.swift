@@ -55,10 +55,13 @@ import Testing
         let shop: Certificate = mesh.identity("shop").certificate
         var harness = EngineHarness(
             mesh.identity("own", site: "hq", central: true, key: EngineHarness.key).certificate)
+        // The gateway is the server that keeps a site's links to other sites. This server is not
+        // the gateway, so it closes a link to the shop at once if it has dialled that link itself.
         let (near, _) = harness.link(gateway.certificate, dialled: false)
         _ = harness.step(.message(near, presence(gateway, .linked)))
         let (far, _) = harness.link(shop, dialled: dialled)
         #expect(harness.wait(0.2).closed == (dialled ? [far] : []))
+        // The gateway announces that it reaches the shop, which makes the incoming link redundant.
         let vouch = Vouch(
             key: gateway.nodeKey, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1),
@@ -78,6 +81,9 @@ import Testing
         let recipients: [[LinkID]] = links.map {
             harness.step(.message($0, message)).sent.map(\.id)
         }
+        // The addresses of "a" arrive on each link in turn. From "a" itself they go to its
+        // neighbour "b" and the central server "d", and from "d" only to "b". The other two servers
+        // may not speak for "a".
         #expect(recipients == [[links[1], links[3]], [], [], [links[1]]])
     }
 
@@ -108,7 +114,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a server repeats its addresses while it misses its neighbours`(hasNeighbour: Bool) {
+    func `a server repeats its addresses while a neighbour is unlinked`(hasNeighbour: Bool) {
         let own: Certificate = mesh.identity("own", key: EngineHarness.key).certificate
         var harness = EngineHarness(own, seeds: [seed])
         _ = harness.step(.listening(hosts: ["10.0.0.1"]))
@@ -119,7 +125,7 @@ import Testing
         #expect(count == (hasNeighbour ? 1 : 0))
     }
 
-    @Test func `two hundred sites behind one address link within 30 s beside a flood`() {
+    @Test func `two hundred sites behind one address link within 30 s while a host floods`() {
         var slots = HandshakeSlots(capacity: 64, rootTransfersMax: 0)
         var now = Instant(nanoseconds: 0)
         var waiting: [Int: DialPlan] = [:]
@@ -142,6 +148,7 @@ import Testing
                     waiting[site] = nil
                 }
             }
+            // The balancer and the flooding host each get half of the 64 handshake slots.
             #expect(admitted.count <= 32)
             for connection in admitted { slots.release(connection) }
             now = now.advanced(by: .seconds(1))

@@ -69,6 +69,8 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         #expect(nine.lacking.amount == 9 && nine.value == 3)
         await give(nine, from: site.one, to: site.other)
         await give(nine, from: site.one, to: site.other)
+        // The giver handed over seven rights and then its last three, and refused the third
+        // request.
         #expect(site.one.reader.statistics.counts.transferred == 2)
         #expect(site.one.reader.statistics.counts.transfersRefused == 1)
         #expect(try await sell(at: site.one, "one") != nil)

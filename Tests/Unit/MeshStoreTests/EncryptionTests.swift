@@ -138,6 +138,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(cipher.decrypt(ciphertext) == bytes)
         #expect(cipher.encrypt(bytes) != ciphertext)
         #expect(other.decrypt(ciphertext) == nil)
+        // The ciphertext has a version byte, a nonce in bytes 1 to 24, the data and a 16-byte tag.
         for index in [0, 1, 24, ciphertext.count - 1, ciphertext.count / 2] {
             var changed = ciphertext
             changed[index] ^= 1

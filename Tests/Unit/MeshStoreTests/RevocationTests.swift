@@ -151,6 +151,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             try server.writer.revocations.planCutoffs(
                 of: thief.reader.identity.certificate.node, before: nil
             ).first)
+        // "tea" has sequence number 1, and the commit of three writes has 2 to 4.
         #expect(known.cutoff.through == 4)
         let within = Revocation.Cutoff(
             scope: prices, generation: known.cutoff.generation, through: 3)
@@ -204,9 +205,9 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             }
         }
 
-        /// The versions of a key that must be live, and those that may be. If a whole writer
-        /// generation is cut off, what it knew of the node's earlier ones is lost, so their
-        /// versions may return.
+        /// The versions of a key that must be live, and those that may be. Each restart of a node
+        /// can begin a new log. If a whole log is cut off, its knowledge of the node's earlier logs
+        /// is lost, so versions from those logs may become live again.
         func live(
             _ key: RecordKey, end: (Author) -> UInt64?
         ) -> (must: Set<Dot>, may: Set<Dot>) {
@@ -377,6 +378,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         async throws
     {
         let server = try await store("a")
+        // The carrier is the server in whose log the revocation is stored.
         let carrier = mesh.identity("carrier")
         try server.reader.certificates.add(carrier.certificate)
         let writer = PeerWriter(carrier)
@@ -392,7 +394,8 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         let victim: NodeID = TestMesh.bytes(4, 4)
         _ = try await server.writer.ingest([try message(victim, "real")])
         #expect(server.reader.revoked.contains(victim))
-        // The carrier's stolen key signs rival commits, of which the lowest hash wins.
+        // The carrier's stolen key signs other commits at the same sequence number (a fork). The
+        // lowest hash wins, so one of the 20 is likely to displace the real revocation's record.
         let decoys = try (0..<20).map { try message(TestMesh.bytes(5, UInt8($0)), "decoy") }
         for decoy in decoys { _ = try await server.writer.ingest([decoy.asFill]) }
         server.writer.waitUntilIdle()
@@ -404,7 +407,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
 }
 
 extension CommitsMessage {
-    /// The same commits as a backfill, which is examined even behind the log's frontier.
+    /// The same commits as a backfill, which the store examines even if its log is already longer.
     fileprivate var asFill: CommitsMessage {
         CommitsMessage(scope: scope, author: author, after: 0, through: 0, commits: commits)
     }

@@ -7,7 +7,8 @@ import MeshTrust
 import Testing
 
 /// An encrypted server that is offline displays a challenge, and someone types the matching code.
-/// The code decrypts the key slot, a file with the storage key. The vector has one of each.
+/// The code decrypts the key slot, a file with the storage key. The test vector holds a challenge,
+/// its code and the key slot.
 @Suite struct `The offline unlock` {
     private let node: NodeID
     private let key: Bytes32
@@ -78,13 +79,13 @@ import Testing
         }
     }
 
-    @Test func `names other mistakes`() {
+    @Test func `reports swapped or oversized groups, wrong lengths and stray characters`() {
         var groups: [String] = code.components(separatedBy: "-")
         groups.swapAt(2, 5)
         let cases: [(String, DigitGroups.Typo)] = [
             (groups.joined(), .groups([3, 6])), (challenge, .length(18, expected: 48)),
             ("", .length(0, expected: 48)), (code + "x", .character("x")), ("½", .character("½")),
-            // This group has the right remainder, but its value exceeds 16 bits.
+            // The group 999987 passes its checksum, but encodes a value that exceeds 16 bits.
             ("999987\(code.dropFirst(6))", .groups([1])),
         ]
         for (text, typo) in cases { #expect(throws: typo) { try UnlockCode(parsing: text) } }

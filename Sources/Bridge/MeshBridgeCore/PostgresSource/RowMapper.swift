@@ -24,8 +24,8 @@ package struct RowMapper: Sendable {
         identityEncoder = RowEncoder(columns, only: mapping.identityFields)
     }
 
-    /// Returns a row's message, or nil if the filter excludes the row. A row without a valid record
-    /// address still gets a message, which later becomes a dead letter.
+    /// Returns a row's message, or nil if the filter excludes the row. A row that cannot be mapped
+    /// to a record's address in the mesh still gets a message, which later becomes a dead letter.
     package func message(for row: [ColumnValue]) -> Message? {
         var record: RecordAddress?
         if case .success(let address) = Result(catching: { try address(of: row) }) {
@@ -35,9 +35,9 @@ package struct RowMapper: Sendable {
         return Message(topic: topic, row: rowEncoder.json(row), record: record)
     }
 
-    /// Adds the messages for an insert, update or delete to the batch. The columns in `readAhead`,
-    /// and TOASTed values that the WAL omits, are queried through `readCurrent`, which returns nil
-    /// if the row is gone.
+    /// Adds the messages for an insert, update or delete to the batch. TOASTed values that the WAL
+    /// omits are queried through `readCurrent`, which returns nil if the row is gone. So are the
+    /// columns in `readAhead`, for which an earlier query may have seen values newer than `change`.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch, readAhead: Set<String>,
         readCurrent: (RowLookup) throws -> [ColumnValue]?

@@ -5,8 +5,8 @@ package import MeshAPI
 /// Stores the journal of a sink's feed position (a snapshot and its updates) as mesh records.
 ///
 /// Journals alternate between the keys `a/N` and `b/N`, so a new snapshot never overwrites the last
-/// complete one and no tombstones pile up. Each record starts with its journal's name, which
-/// separates it from the leftovers of earlier journals and from those of a second writer.
+/// complete one and no tombstones pile up. Each value starts with `GENERATION-NONCE`, the name of
+/// its journal, so that loading can skip records left by an earlier journal or by a second writer.
 package struct RecordJournal: Sendable {
     /// The readable prefix of the journal under `a/` or `b/`.
     private struct Side {

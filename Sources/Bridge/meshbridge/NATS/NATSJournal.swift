@@ -56,12 +56,14 @@ struct NATSJournal {
         lockVerifiedAt = now
     }
 
-    /// Returns the latest checkpoint whose events are all in the event stream. That is an older one
-    /// if the stream has lost its tail, in a power failure or by a restore.
+    /// Returns the latest checkpoint whose events are all in the event stream. Later checkpoints
+    /// are skipped if that stream has lost its tail, in a power failure or by a restore. `ahead`
+    /// has the ids of the events that were already published beyond the checkpoint.
     func load(for events: StreamState) throws -> (FeedProgress, sequence: UInt64?, ahead: [String])
     {
         var latest: (sequence: UInt64, time: Int64)?
         var (progress, sequence, ahead) = (FeedProgress(), UInt64?.none, [String]())
+        // An update is usable only if it follows a snapshot without a gap (`isChained`).
         var (reader, isChained) = (JournalReader(), false)
         for position in stride(from: first, through: last, by: 1) {
             guard let (message, time) = try stream.entry(position), let part = message.body else {

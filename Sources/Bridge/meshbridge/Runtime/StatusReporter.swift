@@ -17,6 +17,7 @@ actor StatusReporter {
     private let mesh: MeshSession
     private let started = ContinuousClock.now
     private var nextRead = ContinuousClock.now
+    /// Decides which of the two status records this process writes, and when.
     private var claim: StatusClaim
 
     init(monitor: Monitor, mesh: MeshSession) {
@@ -95,7 +96,7 @@ actor StatusReporter {
         monitor.setWarning("requests", controls.unreadable.map { "cannot read the record \($0)" })
         monitor.update { condition in
             condition.reported.duplicate = duplicate
-            // The runner may have stored a newer gap during the read.
+            // Keep any newer gap (report of lost data) that the connector stored during the read.
             if condition.storedGap == before.storedGap { condition.storedGap = controls.gap }
             if condition.role != .active { condition.inherit(primary?.answers ?? []) }
             condition.receive(controls.requests)
@@ -110,7 +111,8 @@ actor StatusReporter {
         if let erasures = old.erasures { monitor.setErasures(erasures) }
     }
 
-    /// Ignores cancellation. An abandoned request could still overwrite the last status.
+    /// Waits for the write even if the task is cancelled. An abandoned write could arrive late, and
+    /// overwrite the final status that `run` stores at shutdown.
     private func write(_ write: BatchWrite) async throws {
         try await Task { [mesh] in _ = try await mesh.write([write]) }.value
     }

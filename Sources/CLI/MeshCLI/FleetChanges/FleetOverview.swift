@@ -12,7 +12,7 @@ import MeshTrust
 struct FleetOverview {
     typealias Server = FleetChangesView.Server
 
-    /// The merge of the changes that verify.
+    /// The groups and seeds that result from all validly signed changes.
     let state: FleetState
     /// As reported by the connected server. No signature covers this list.
     let servers: [Server]
@@ -41,7 +41,7 @@ struct FleetOverview {
         isPartial = view.missing != nil
     }
 
-    /// The changes that verify; none if the server's version has no fleet changes.
+    /// Fetches only `state`, which is empty if the server is too old to support fleet changes.
     static func state(at client: NodeClient, root: RootDocument) async throws -> FleetState {
         do {
             return try await FleetOverview(client.quiet, root: root).state
@@ -77,7 +77,7 @@ extension [FleetChangesView.Server] {
 }
 
 extension KeyDirectory {
-    /// Signs a change that supersedes the known one of its setting, and submits it.
+    /// Signs and submits a change, dated after the last change of that setting so that it wins.
     func submit(_ setting: FleetChange.Setting, after state: FleetState, to client: NodeClient)
         async throws
     {

@@ -19,6 +19,7 @@ struct UnseenServers {
     private struct Entry {
         let issued: IssuedTicket
         let body: Ticket?
+        /// Whether the server was replaced or removed, and so can no longer connect.
         let isFormer: Bool
 
         /// Always true for a group's scope, because the site may have joined that group since.
@@ -32,7 +33,7 @@ struct UnseenServers {
 
     init() {}
 
-    /// The keys of `bodies` and the members of `cancelled` are serials.
+    /// `bodies` holds the contents of tickets. It and `cancelled` identify them by serial number.
     init(
         issued: [IssuedTicket], bodies: [[UInt8]: Ticket], cancelled: Set<[UInt8]>,
         partitions: [Partition]
@@ -62,12 +63,12 @@ struct UnseenServers {
         }
     }
 
-    /// Whether any of them may still connect.
+    /// Whether any unseen server may still connect.
     var hasMembers: Bool { entries.contains { !$0.isFormer } }
 
     func hasMembers(holding scope: String) -> Bool { holders(of: scope).contains { !$0.isFormer } }
 
-    /// Adds those that may hold the scope and are missing from the view's list of servers.
+    /// Adds the unseen servers that may hold the erased scope, unless the view lists them already.
     func add(to view: inout ErasureView) {
         // A centre before 0.3.0 reports no tickets.
         let listed: Set<String> = Set((view.servers ?? []).map { $0.ticket ?? $0.name })

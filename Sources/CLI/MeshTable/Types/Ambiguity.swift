@@ -46,6 +46,7 @@ enum Ambiguity: Int, CaseIterable {
         case .version: isAmount || !column.hasOneDecimal
         case .unusualDate: hint == .date
         case .word:
+            // This needs an unambiguous cell, or both truth values and a word of over two letters.
             !isInEveryCell || (1..<column.booleans).contains(column.trues) && column.longest > 2
         }
     }

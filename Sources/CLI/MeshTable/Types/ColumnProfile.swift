@@ -29,6 +29,7 @@ struct ColumnProfile {
     /// The lengths of the filled cells, in bytes.
     private(set) var shortest = Int.max
     private(set) var longest = 0
+    /// Whether the file marks a cell as text, as `="417"` does.
     private(set) var hasProtectedText = false
     /// Values such as `'00417`, as typed into a spreadsheet.
     private(set) var apostrophes = Tally()
@@ -42,6 +43,7 @@ struct ColumnProfile {
     private(set) var trues = 0
 
     private(set) var numbers = 0
+    /// Whether a cell can only be an amount and not a code, like `$4` or `-4`.
     private(set) var hasClearAmount = false
     private(set) var hasFraction = false
     private(set) var hasOneDecimal = false
@@ -110,7 +112,7 @@ struct ColumnProfile {
         if cell.count <= 9, let value = ColumnType.boolean(cell) {
             booleans += 1
             if value { trues += 1 }
-            // Spreadsheets write their booleans in capitals.
+            // Spreadsheets write their booleans in capitals. The bit 0x20 marks ASCII lower case.
             let isCapitals = cell.count > 2 && cell.allSatisfy { $0 & 0x20 == 0 }
             if !isCapitals, !cell.matches("true"), !cell.matches("false"), !cell.matches("yes") {
                 ambiguities[Ambiguity.word.rawValue].add(cell, line: line)

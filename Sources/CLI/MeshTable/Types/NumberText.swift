@@ -40,7 +40,7 @@ struct NumberText {
     var hasFraction: Bool { !fraction.isEmpty }
     var hasOneDecimal: Bool { fraction.count == 1 }
 
-    /// Whether only an amount is written like this: `$4`, `-4` or `4.05`.
+    /// Whether the text must be an amount and not a code or a version: `$4`, `-4` or `4.05`.
     var isClearAmount: Bool {
         currency != nil || (isNegative && !hasLedgerSign)
             || (fraction.count > 1 && fraction.first == 0x30)
@@ -49,6 +49,7 @@ struct NumberText {
     /// Why the text may not be a number, judging by the characters that conversion would drop.
     var ambiguity: Ambiguity? {
         guard currency == nil else { return nil }
+        // 0x30 is "0". As numbers, `007` and `1.10` would lose zeros that may matter.
         if integerDigits.count > 1, integerDigits.first == 0x30 {
             return hasFraction ? .separatedCode : .code
         }

@@ -2,9 +2,9 @@
 
 internal import MeshCore
 
-/// Finds a neighbour that stays alive by datagrams while no connection to it succeeds.
+/// Finds a neighbour that responds to UDP probes, although no TCP connection to it succeeds.
 struct BlockedNeighbours {
-    /// A server that is starting or has just died is in that state for a moment.
+    /// A server that is starting or has just died also looks alive but unlinked for a moment.
     private static let delay = Duration.seconds(10)
 
     private var since: [NodeID: Instant] = [:]

@@ -12,8 +12,8 @@ struct CorruptionWatch {
 
     init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
 
-    /// Has the store sign again the records whose signature proof is corrupt. This waits until
-    /// every linked peer has been in sync since the corruption, and so cannot repair it.
+    /// Asks the store to re-sign the records whose signature proof is corrupt. It first waits until
+    /// every linked peer has been in sync since the corruption, which shows that none can help.
     ///
     /// An unreachable server may still have a proof or a newer record, so its site is excluded. An
     /// unreachable central server may have written anywhere, so it prevents any rewrite.

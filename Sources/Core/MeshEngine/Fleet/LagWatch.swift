@@ -5,8 +5,9 @@ internal import MeshMembership
 
 /// Measures how long this server has lacked records that other servers report.
 ///
-/// Under steady writes some records are always in transit. So the age of a scope's lag is the
-/// time spent reaching one fixed target, not the time since the counts were last equal.
+/// Under steady writes some records are always in transit, so the counts may never be equal. The
+/// watch therefore takes a reported count as its target, and measures how long this server has been
+/// below that target. Once the target is reached, the latest count becomes the next.
 struct LagWatch {
     private var targets: [Scope: (count: UInt64, since: Instant)] = [:]
     /// The missing records by scope, as of the last `observe`.

@@ -6,13 +6,17 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decides when a new or restored server has received all sales (decrements of bounded counters).
-/// Until then it must not use or inherit the rights to decrement, or it could spend them twice.
+/// Decides when a new or restored server has received all *sales* (decrements) of bounded counters.
+///
+/// Such a counter stays at or above zero because each server subtracts only from its own allowance,
+/// its *rights*. A server that lacks earlier sales overestimates its rights and those that it
+/// *inherits* (takes over) from the site's former servers, so it must not use them yet.
 ///
 /// Any peer may have the only copy of a sale, so each must *confirm* a scope: anti-entropy must
-/// show that this server has all that the peer had. A server without a link to the centre relies on
-/// a neighbour, which reports what the centre has confirmed to it. This type plays both roles. A
-/// nil scope stands for all scopes. The article `CounterFormat` has the rules.
+/// show that none of the peer's records is missing locally. These results are the *evidence*. A
+/// server without a link to the centre relies on a neighbour, which reports what the centre has
+/// confirmed to it. This type plays both roles. A nil scope stands for all scopes. The article
+/// `CounterFormat` has the rules.
 struct CounterCatchUp {
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
@@ -21,14 +25,14 @@ struct CounterCatchUp {
 
     /// Whether the evidence predates a restore from a snapshot.
     var wasRestored: Bool = false
-    /// The site's former servers. A new one restarts the wait, because its sales are needed too.
+    /// The site's former servers. If one is added, the wait restarts to collect its sales too.
     private var predecessors: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstRoundEnds: [LinkID: Instant] = [:]
     private var notifiedAt: [LinkID: Instant] = [:]
     /// The neighbours that are catching up, with the scopes that were reported to each.
     private var reportedScopes: [LinkID: Set<Scope?>] = [:]
-    /// The scopes in which each neighbour has all that the centre had.
+    /// The scopes that the centre has confirmed to each neighbour, according to that neighbour.
     private var confirmedByCentre: [LinkID: Set<Scope?>] = [:]
 
     mutating func notify(_ link: Link, now: Instant, _ out: inout Output) {
@@ -91,7 +95,7 @@ struct CounterCatchUp {
         }
         guard directory.mayLackSales || isRelaying else { return }
         replicator.evidence.isWanted = true
-        // A pass visits every link, and a centre has hundreds.
+        // The loop below visits every link, and a centre has hundreds, so it is rate-limited.
         guard nextPass <= now else { return }
         nextPass = now.advanced(by: .milliseconds(5 * routes.links.count))
         let results: [NodeID: CounterComparison] = replicator.evidence.results
@@ -139,7 +143,8 @@ struct CounterCatchUp {
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
         let own: Certificate = routes.links.own
-        // A newcomer has sold nothing, and the servers of a large site do not all link.
+        // Unlinked neighbours must confirm too, with two exceptions. A newcomer (a first start with
+        // no predecessor) has no sales to recover, and the servers of a large site do not all link.
         let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
         let excused: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),

@@ -2,8 +2,9 @@
 
 internal import MeshCore
 
-/// The last phase of anti-entropy, for a log that has the same length but a different hash at the
-/// peer. The sides take turns to descend its Merkle tree, until they find the records that differ.
+/// The last phase of anti-entropy, for a log that has the same length (`frontier`) but a different
+/// hash at the peer. The sides take turns to descend its Merkle tree, until they find the records
+/// that differ. Messages identify the scope by a `number`, and the log by a salted hash, its `tag`.
 extension SyncSession {
     mutating func beginDescent(
         _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
@@ -83,7 +84,8 @@ extension SyncSession {
         for entry in theirs where entry.leaf <= last {
             let mine = try records.liveBits(of: state.author, in: scope, leaf: entry.leaf).bits
             let their = entry.bits.bits
-            // Equal bitmaps with different hashes mean a fork, so both sides send the whole leaf.
+            // The leaf's hashes differ. If the bitmaps are equal, the two sides have different
+            // records at one sequence number (a fork), so both send the whole leaf.
             let excess = mine == their ? mine : mine & ~their
             let missing = mine == their ? their : their & ~mine
             if excess != 0 {

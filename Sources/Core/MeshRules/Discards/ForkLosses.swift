@@ -5,8 +5,9 @@ internal import MeshReplication
 
 /// Finds this node's records that another node may have superseded without having seen them.
 ///
-/// A version vector names sequence numbers, so it covers both branches of a forked log, and nothing
-/// says which one its writer saw. The doubtful records are archived, and stay superseded.
+/// A log is *forked* if it has two different records at one sequence number, as after a disk
+/// rollback. A version vector holds only sequence numbers, so a write supersedes both records even
+/// if its writer saw just one. Such records stay superseded, but are archived for the operator.
 struct ForkLosses {
     private enum Phase { case idle, readingHistory, readingKeys }
 
@@ -22,8 +23,8 @@ struct ForkLosses {
 
     /// Notes that another node's record has superseded one of this node.
     ///
-    /// Anti-entropy cannot detect a fork whose branches are both fully superseded. So unless the
-    /// successor was just written, its sender is sent the old record's header as a *probe*.
+    /// Anti-entropy cannot detect a fork whose branches are both fully superseded. So unless `new`
+    /// was just written, the peer gets the header of `own`, a *probe*, to compare with its copy.
     mutating func note(
         _ own: HeldVersion, of scope: Scope, replacedBy new: HeldVersion, now: UInt64,
         in work: Workspace
@@ -57,7 +58,7 @@ struct ForkLosses {
         probes = [:]
     }
 
-    /// Returns what the next call reads, or nil at the end.
+    /// Advances one phase. Returns what to load before the next call, or nil when it has finished.
     mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> ReadSet?
     {
         if forked.isEmpty, suspects.isEmpty { return nil }
@@ -109,8 +110,9 @@ struct ForkLosses {
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }
 
-    /// Whether another node may have superseded a record unseen. The branches may diverge before
-    /// the first known contradiction; there, only a successor with an older timestamp reveals it.
+    /// Whether another node may have superseded `held` without seeing it. From the known start of
+    /// the fork on, any successor written before the fork was found is suspect. The fork may really
+    /// start earlier, so a successor with an older timestamp than `held` is always suspect.
     private static func isLost(
         _ held: HeldVersion, of log: LogName, forkFound: UInt64, in work: Workspace
     ) -> Bool {

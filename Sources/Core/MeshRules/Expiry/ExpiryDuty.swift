@@ -2,9 +2,10 @@
 
 package import MeshCore
 
-/// Decides whether it is this server's turn to expire a key, so that one tombstone is the norm.
+/// Decides whether it is this server's turn to delete an expired key.
 ///
-/// The servers of the key's home site take turns, its writer first. The centre is the last resort.
+/// Servers take turns so that usually only one writes a tombstone. The key's writer goes first,
+/// then the other servers of its home site in order of node ID, and finally the centre.
 package struct ExpiryDuty: Sendable {
     /// Another current member of the mesh.
     package struct Peer: Sendable {

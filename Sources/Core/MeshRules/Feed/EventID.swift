@@ -14,7 +14,7 @@ package enum EventID {
     /// The id of a log entry. All attempts of a request with an idempotency key share it.
     package static func entry(_ version: StoredVersion, in scope: Scope) -> String {
         guard let write = IdempotentWrite(version.record, .log) else {
-            // The content tells two entries apart that a forked log has at one sequence number.
+            // Hash the content too: a forked log has two different entries at one sequence number.
             return hash(.entry, scope) {
                 $0.author(version.dot.author)
                 $0.u64(version.dot.sequence)
@@ -29,8 +29,8 @@ package enum EventID {
 
     /// The id of a key's state.
     ///
-    /// - Parameter generation: Changes when an earlier entity tag can return, as after a
-    ///   revocation. A consumer that deduplicates by id would otherwise drop the correction.
+    /// - Parameter generation: Changes whenever a key may revert to an earlier state, as after a
+    ///   revocation. The event would otherwise repeat an old id, and be dropped as a duplicate.
     package static func state(
         of key: RecordKey, in scope: Scope, etag: String, generation: UInt64 = 0
     ) -> String {

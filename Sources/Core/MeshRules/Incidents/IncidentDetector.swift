@@ -3,8 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Finds incidents for the operator in verified commits: forks, rollbacks (a peer returns writes
-/// that this node has lost unnoticed) and receipt numbers that were issued twice.
+/// Inspects verified commits for incidents that an operator should know of: forks (conflicting
+/// commits of one author), receipt numbers that were issued twice, and rollbacks. A rollback shows
+/// when a peer sends this node its own writes, which the node did not know it had lost.
 struct IncidentDetector {
     /// The metadata key of the last time at which the database was known to be incomplete.
     private static let lastIncompleteKey: String = "refilled"
@@ -57,7 +58,8 @@ struct IncidentDetector {
         guard commit.commit.header.author.node == node else { return }
         let header: CommitHeader = commit.commit.header
         if header.scope.isBuiltIn || missing.mayAffect(header.scope) { return }
-        // A peer that was offline during a deliberate restore returns its records late.
+        // Records written before a known loss, such as a deliberate restore, are no sign of a
+        // rollback. A peer that was offline may send them back much later.
         let stored: String = String(
             decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.

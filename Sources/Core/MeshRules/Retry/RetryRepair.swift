@@ -4,8 +4,10 @@ internal import MeshCore
 internal import MeshReplication
 
 /// Collects the requests that two servers may both have applied after a client failed over, and
-/// loads the data to reconcile them. `VersionRepair` and `DuplicateIncrements` plan the
-/// corrections.
+/// loads the data from which `VersionRepair` and `DuplicateIncrements` plan the corrections.
+///
+/// A *cell* is one node's record of a counter, and lists that node's recent increments. A *family*
+/// is all logs of one node in a scope. `undo` holds the versions that later writes have superseded.
 struct RetryRepair {
     /// Evidence that a neighbour has counted an increment: its counter cell lists or listed it.
     struct Claim {
@@ -32,7 +34,7 @@ struct RetryRepair {
         let count: Int
     }
 
-    /// The limit of queries per transaction. Each follows a chain of stale retries one step.
+    /// The most queries per transaction. Each query can reveal one more retry that must be loaded.
     private static let roundsMax = 32
     /// Superseded versions of one key that are examined, the newest first.
     private static let supersededMax = 256
@@ -62,7 +64,7 @@ struct RetryRepair {
             let names = list.map {
                 IncrementEntries.ownEntry($0.increment.id, of: name.key, in: name.scope)
             }
-            // Most claims are to increments that this node never took, and need no further query.
+            // Most claims concern increments that this node never applied, and need no more reads.
             if names.contains(where: { work.idempotencyEntry($0) != nil }) { counters.insert(name) }
             reads.idempotency.formUnion(names)
         }
@@ -85,7 +87,7 @@ struct RetryRepair {
         return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? reads : nil
     }
 
-    /// Grows whenever the query does.
+    /// A measure of `reads`, which changes whenever something is added to them.
     private var size: [UInt64] {
         let sets = [
             reads.keys.count, reads.idempotency.count, reads.families.count,
@@ -95,7 +97,8 @@ struct RetryRepair {
             + reads.undo.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
     }
 
-    /// Adds the attempts of each loaded version, and what the copies among them superseded.
+    /// Extends the query with the attempts of the request that wrote each loaded version. For a
+    /// write that was applied twice (`isCopy`), it also reads what that write superseded.
     private mutating func follow(_ name: KeyName, _ work: Workspace) {
         for version in versions(of: name, work) {
             let (dot, record) = (version.held.dot, version.held.record)
@@ -152,7 +155,7 @@ struct RetryRepair {
         }
     }
 
-    /// The increments of a counter that this node took, has not cancelled, and a neighbour claims.
+    /// The uncancelled increments of a counter that both this node and a neighbour have applied.
     func duplicates(
         of name: KeyName, _ work: Workspace, _ context: RuleContext
     ) -> [DuplicateIncrements.Duplicate] {
@@ -174,7 +177,8 @@ struct RetryRepair {
         let live = work.live(name)
         let entry = IncrementEntries.ownEntry(increment.id, of: name.key, in: name.scope)
         guard let stored = work.idempotencyEntry(entry) else {
-            // Entries are not replicated, but cells are, and a cancellation unlists the increment.
+            // Idempotency entries are not replicated and can be lost, so fall back on this node's
+            // cells. A cell no longer lists an increment that was cancelled.
             return IncrementEntries.states(of: node, among: live)
                 .first { $0.listed.contains(increment) }?.generation
         }
@@ -184,8 +188,9 @@ struct RetryRepair {
         return stored.receipts.first?.dot?.author.generation
     }
 
-    /// How many increments in gaps neither side can check. The neighbour checks them against this
-    /// node's superseded cells, unless those have been dropped too.
+    /// Counts the increments in `gaps` that neither side can check for duplicates. The neighbour
+    /// normally checks them against this node's superseded cells, but once the undo history is 90%
+    /// full, cells older than its oldest row may have been dropped.
     func unverifiedCount(_ work: Workspace) -> Int {
         guard let oldest = work.oldest.first, let usage = work.undoUsage[.own] else { return 0 }
         let capacity = UndoClass.own.capacity

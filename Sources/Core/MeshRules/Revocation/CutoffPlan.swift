@@ -11,7 +11,9 @@ package import MeshTrust
 /// store adds the log's commits in order until `isDecided`, and then calls `cutoff`.
 package struct CutoffPlan {
     private let log: LogName
+    /// The last sequence number of the log.
     private let frontier: UInt64
+    /// All logs of the revoked node in this scope, one for each writer generation.
     private let family: LogFamily
     private let since: UInt64?
     private var through: UInt64
@@ -30,8 +32,8 @@ package struct CutoffPlan {
     /// Whether later commits change nothing.
     package var isDecided: Bool { since == nil ? hasRecords : through < frontier }
 
-    /// Takes the next commit, with the records that are held of it. Superseded ones count, since
-    /// the revocation may bring them back.
+    /// Adds the next commit with its stored records. Include superseded records, since the
+    /// revocation may make them live again.
     package mutating func add(_ header: CommitHeader, records: [Record]) {
         if !records.isEmpty { hasRecords = true }
         if let since, records.contains(where: { Self.time(of: $0).milliseconds >= since }) {
@@ -64,9 +66,9 @@ package struct CutoffPlan {
         )
     }
 
-    /// Whether this server knows the hash of every valid commit. It does not if the log is corrupt.
-    /// Nor does it if a truncated log has a gap: peers never send superseded commits, and the
-    /// revocation may make those live again.
+    /// Whether this server knows the hash of every valid commit. This is false for a corrupt log,
+    /// and for a log that the cutoff shortens if commits are missing before the cutoff. Peers never
+    /// send superseded commits, but the revocation may make those live again.
     private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
         guard let head = family.heads[log.author.generation], head.firstHole == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })

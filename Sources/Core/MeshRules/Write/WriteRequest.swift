@@ -72,7 +72,7 @@ package struct Write: Sendable {
         case differs([String])
         case both(Condition, Condition)
 
-        /// - Parameter state: The key's entity tag; nil if the key has no record.
+        /// - Parameter etag: The key's entity tag; nil if the key has no record.
         func isMet(by etag: String?, holdsValue: Bool) -> Bool {
             switch self {
             case .none: true
@@ -132,7 +132,7 @@ package struct WriteRequest: Sendable {
     }
     /// `idempotency` in the form that records and the store use.
     private(set) var identity: RequestIdentity?
-    /// The connector that sent the request. All records except those of counters are marked so.
+    /// The connector that sent the request. It is stored in every record, except for counters.
     package var origin: WriteOrigin?
     /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
     package var isRetry: Bool = false

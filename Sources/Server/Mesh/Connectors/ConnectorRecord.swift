@@ -21,7 +21,7 @@ struct ConnectorRecord: Sendable {
         let namespaces: [String]
     }
 
-    /// The most statuses per scope. If there are more, one extra is reported as unreadable.
+    /// The most statuses per scope. To make an excess visible, the next is reported as unreadable.
     private static let countMax: Int = 256
     /// A namespace is skipped if this many of its first records are not connector statuses.
     private static let foreignMax: Int = 4

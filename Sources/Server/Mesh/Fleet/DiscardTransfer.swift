@@ -11,8 +11,9 @@ internal import Synchronization
 
 /// Fetches the records that a revocation or a fork discarded, from this server or from another.
 ///
-/// Another server responds through `RemoteInquiries`, in a record that an erasure of the data would
-/// not remove. The response is encrypted with ephemeral keys, so nobody can read it later.
+/// Another server sends its response as a replicated record (see `RemoteInquiries`). If the data
+/// were erased later, that copy would remain. It is therefore encrypted with ephemeral keys, so
+/// that nobody can read it after the transfer.
 package struct DiscardTransfer: Sendable {
     package typealias Body = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
 

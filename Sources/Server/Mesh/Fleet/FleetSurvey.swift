@@ -37,7 +37,7 @@ struct FleetSurvey {
         snapshot = await surveyor.engine.snapshot()
         let certificates = stored.map(surveyor.store.fleet.state.current)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
-        // The elements are large, so neither the links nor the servers are moved more than once.
+        // `PeerStatus` is costly to copy, so this maps each node to an index in `snapshot.peers`.
         let links = Dictionary(zip(snapshot.peers.lazy.map(\.certificate.node), 0...)) { first, _ in
             first
         }

@@ -4,18 +4,19 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshStore
 
-/// Detects stranded stock: a share of a bounded counter that nobody can spend, because the server
-/// that holds it is unreachable or catching up.
+/// Detects stranded stock. The value of a bounded counter is divided among servers as *rights*: the
+/// amount that each may subtract. Rights are stranded while their holder is unreachable, or is
+/// still catching up on earlier decrements (sales).
 ///
-/// Only the oldest running server of a site reports it, so that the site has one issue. A server
-/// that has long been unable to use its own share also reports that.
+/// Only the oldest running server of a site reports them, so that the site has one issue. A server
+/// that has been unable to use its own rights for a minute also reports that.
 struct StrandedStockScan: Sendable {
     private static let interval: Duration = .seconds(60)
-    /// Shares are spread evenly, so a small sample of counters usually finds a stranded one.
+    /// Rights are spread evenly, so a small sample of counters usually reveals any stranded rights.
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false
-    /// Maps the owner of each unusable share to the server that blocks it, both by short node ID.
+    /// Maps each owner of unusable rights to the server that blocks them, both by short node ID.
     private var blockers: [UInt64: UInt64] = [:]
     private var next: Instant = Instant(nanoseconds: 0)
     private var waitingSince: Instant?
@@ -26,7 +27,7 @@ struct StrandedStockScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
-        // A server cannot spend its own or inherited shares while it may lack earlier sales.
+        // While it may lack sales, a server cannot use its own rights or those of former servers.
         waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
             let own: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)

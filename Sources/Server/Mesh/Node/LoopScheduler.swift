@@ -9,8 +9,8 @@ internal import NIOCore
 
 /// Runs the runtime's timers on the event loop, and its store work on a thread of its own.
 struct LoopScheduler: RuntimeScheduler, JobScheduler {
-    /// Without links, commits up to this size wait for the engine's next wake-up. Larger ones wake
-    /// it at once, so that their memory is freed.
+    /// While no peer is linked, the engine is not woken for local commits up to this size. Larger
+    /// commits wake it at once, so that their memory is freed.
     private static let lazyBytesMax: Int = 64 << 10
 
     private let clock: NodeClock

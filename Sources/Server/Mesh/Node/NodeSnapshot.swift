@@ -18,7 +18,7 @@ package struct NodeSnapshot: Sendable {
     package var syncStates: [NodeID: PeerSyncState] = [:]
     /// The health report that each server has gossiped.
     package var reports = ReportTable(now: Instant(nanoseconds: 0))
-    /// How far the peers agree that their clocks are ahead of this host's; nil if it is accurate.
+    /// How far this host's clock is behind the time that its peers agree on; nil if it is accurate.
     package var clockError: Duration?
     /// This host's clock; nil before its first reading.
     package var clock: ClockReading?

@@ -15,7 +15,8 @@ package struct LiveResult: Sendable {
         package let json: [UInt8]
     }
 
-    /// A consumer first removes every row that is named, then inserts those with an index in order.
+    /// To apply edits, remove every row that they name, then insert the rows of `enter` and
+    /// `change` at their indices, in order.
     package enum Edit: Equatable {
         case leave(Row)
         case enter(Row, at: Int)

@@ -51,7 +51,7 @@ struct Definitions: Sendable {
         try await write([Write(.delete, try RecordKey(name))])
     }
 
-    /// Changes several documents in one commit; nil removes one that exists.
+    /// Changes several documents in one commit. A nil document deletes that name, if it exists.
     func replace(_ documents: [(name: String, document: [UInt8]?)], contentType: String)
         async throws
     {

@@ -44,6 +44,8 @@ struct SortOrder {
     /// Null sorts first, and so comes last in descending order.
     func segments(from page: PageToken, _ bind: Bindings) -> [Segment] {
         guard let cursor = page.cursor else { return [Segment(bind: bind)] }
+        // After a cursor (x, y) on the fields a and b come the segments `a = x AND b > y` and then
+        // `a > x`. They are built in reverse order, while `tie` accumulates the equalities.
         var (all, tie) = ([Segment](), Segment(condition: "", bind: bind))
         func add(_ test: String, isNullTest: Bool = false) {
             var segment: Segment = tie

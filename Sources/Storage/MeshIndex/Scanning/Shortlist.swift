@@ -9,8 +9,8 @@ internal import MeshStore
 
 /// The rows that make up a query's page, among the records that a scan has read so far.
 ///
-/// They are kept in the tables of an index, in memory. The same SQL therefore filters and sorts
-/// them, and a scan cannot disagree with an index about types, collation or page tokens.
+/// The rows are kept in an in-memory database with the schema of an index. The same SQL filters and
+/// sorts both, so a scan cannot disagree with an index about types, collation or page tokens.
 struct Shortlist: Sendable {
     static let bytesMax: Int = 16 << 20
     private static let pageBytes: Int = 4096
@@ -124,6 +124,7 @@ struct Shortlist: Sendable {
         for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
             try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
         }
+        // Each row ends with the three tie-breakers: key, site and entry.
         guard rows.count > wanted.limit, case .text(let key)? = rows.last?.suffix(3).first else {
             return (count, nil)
         }

@@ -4,7 +4,8 @@ internal import MeshCore
 package import MeshStore
 internal import MeshTrust
 
-/// Waits until a store is present and its lease is free or has expired.
+/// Waits to take over a PostgreSQL store: until the store exists, and its lease (the exclusive
+/// right to write) is free or has expired. The column `beats` counts the lease's renewals.
 package struct Standby: Sendable {
     /// What a standby is waiting for.
     package enum Obstacle: Equatable, Sendable {

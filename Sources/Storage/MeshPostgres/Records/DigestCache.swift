@@ -66,6 +66,7 @@ final class DigestCache: Sendable {
                 switch summary {
                 case .log(let scope, let log): state.logs[scope, default: ComparedLogs()].set(log)
                 case .lineageSummary(let header):
+                    // This header lists the ends of a node's earlier logs, and has no records.
                     state.logs[header.scope, default: ComparedLogs()].set(summary: header)
                 case .removed(let log):
                     state.logs[log.scope]?.remove(log.author)

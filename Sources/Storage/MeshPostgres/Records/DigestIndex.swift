@@ -3,10 +3,11 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The digests for handling one anti-entropy message. It refreshes a scope on first use.
+/// Supplies the Merkle digests for handling one anti-entropy message.
 ///
-/// A site compares a few of the centre's thousands of scopes, so its cost does not grow with the
-/// number of sites, and a message about unchanged scopes needs no database at all.
+/// A changed scope's digests are recomputed only when the message first needs them. A site compares
+/// few of the centre's thousands of scopes, so the cost of a message does not grow with the number
+/// of sites, and a message about unchanged scopes needs no database at all.
 final class DigestIndex: RecordIndex {
     /// A message that needs more refreshes than this probably compares everything.
     private static let singleRefreshesMax = 4

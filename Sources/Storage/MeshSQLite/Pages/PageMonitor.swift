@@ -79,7 +79,7 @@ final class PageMonitor: Sendable {
         }
     }
 
-    /// Repeats a read that such a write may have torn. Returns whether it succeeded now.
+    /// Repeats a read that a concurrent `rewriting` may have torn. Returns whether it succeeded.
     func retryingBetweenRewrites(_ read: () -> Bool) -> Bool {
         hasRewritten.withLock { $0 && read() }
     }

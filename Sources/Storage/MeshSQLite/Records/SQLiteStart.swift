@@ -5,8 +5,9 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Reads the state that the previous process left, and records the start of this one. In the
-/// tables, `life` is the writer generation, and an epoch is one process's part of the change feed.
+/// Reads the state that the previous process left, and records the new process's lease (its
+/// exclusive right to write). In the tables, `life` is the writer generation, `arrival` is the last
+/// position of the change feed, and an epoch is one process's part of that feed.
 enum SQLiteStart {
     static func nextLease(
         _ db: Database, _ start: (StoredStart?) -> StartDecision
@@ -36,6 +37,7 @@ enum SQLiteStart {
             written: try generation.map { try written(node, $0, db: db) } ?? 0)
     }
 
+    /// Counts a generation's records by adding up each log's `frontier` (last sequence number).
     private static func written(_ node: NodeID, _ generation: WriterGeneration, db: Database) throws
         -> UInt64
     {

@@ -4,7 +4,7 @@ package import MeshCore
 package import MeshReplication
 internal import MeshRules
 
-/// Reads the hidden records of the files in one scope. Every method reads the database.
+/// Reads the *parts* (hidden records) of the files in one scope. Every method reads the database.
 ///
 /// A file's visible record is its head. Each upload attempt writes a separate copy of the content,
 /// which consists of chunks and a marker record. For garbage collection, this type also finds
@@ -14,6 +14,7 @@ package struct FileParts: Sendable {
     package struct Orphan: Hashable, Sendable {
         package let copy: FileCopy
         package let author: Author
+        /// Whether the marker says that the upload has finished and written its head.
         package let isClosed: Bool
         /// The servers that have replaced or deleted the file.
         package let successors: Set<NodeID>
@@ -53,7 +54,7 @@ package struct FileParts: Sendable {
     package func deletedChunk(_ index: Int, of copy: FileCopy) throws -> [UInt8]? {
         try store.read { snapshot -> [UInt8]? in
             let name = KeyName(scope: scope, key: copy.chunk(index))
-            // A revocation revives the chunks that the revoked server had deleted itself.
+            // The chunk is live again if the server that deleted it has since been revoked.
             if let body = try value(of: name.key, snapshot) { return body }
             var reads = ReadSet()
             for dot in try snapshot.versions(of: name).map(\.held.dot) {
@@ -154,7 +155,8 @@ package struct FileParts: Sendable {
             successors: Set(versions.map(\.dot.author.node)))
     }
 
-    /// Chunks are deleted in ascending order, so only the first one needs to be read.
+    /// Whether every chunk of a copy is stored. Counting keys also counts deleted chunks, but
+    /// deletion starts with the first chunk, so none is deleted while the first has a value.
     private func isComplete(
         _ copy: FileCopy, for head: FileHead, _ snapshot: any RecordSnapshot
     ) throws -> Bool {

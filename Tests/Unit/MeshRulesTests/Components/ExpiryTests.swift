@@ -10,7 +10,7 @@ private func node(_ number: UInt8) throws -> NodeID {
     return try reader.bytes32()
 }
 
-/// A key with one sibling for each time to live.
+/// A key with one concurrent version for each time to live. Nil is a version that never expires.
 private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLifetime? {
     var versions: [StoredVersion] = []
     for ttl in seconds {
@@ -41,7 +41,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
             at: ExpiryTime(running: running, confirmed: confirmed))
     }
 
-    @Test func `waits for the longest sibling and never for a permanent one`() throws {
+    @Test func `uses the longest lifetime of concurrent versions, if all have one`() throws {
         #expect(try timer(lifetime(10, 60), running: 500).wake == 60_500)
         #expect(try lifetime(10, nil) == nil)
     }
@@ -57,6 +57,8 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
         let undated: ExpiryTimer = try timer(key, running: 0)
         let dated: ExpiryTimer = try timer(
             key, after: undated, running: 10_000, confirmed: 9_000_000)
+        // At the first confirmed reading, 50 s were left. With the margin of 300 s, the key is due
+        // 350 s later by the wall clock. Until then the timer keeps its original wake-up time.
         #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_349_999).wake == 60_000)
         #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_350_000).wake == 11_000)
     }
@@ -81,11 +83,14 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
     }
 
     @Test func `passes from the writer to its neighbours in turn`() throws {
+        // The writer (9) and the lower ID (1) go before server 5, and take five seconds each.
         #expect(try turn(at: "shop", shop: [peer(9), peer(1), peer(7)]) == 10)
         #expect(try turn(at: "shop", shop: [peer(9, isAlive: false), peer(7)]) == 0)
     }
 
     @Test func `falls to the centre only if the site is in sync or gone`() throws {
+        // A shop that has not synchronised since the deadline may have renewed the key. If it has
+        // synchronised, the centre gives it 60 s to delete the key itself.
         #expect(try turn(at: "hq", shop: [peer(9)]) == nil)
         #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(2000))]) == nil)
         #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(1))]) == 60)

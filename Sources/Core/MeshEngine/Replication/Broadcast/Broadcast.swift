@@ -36,7 +36,7 @@ struct Broadcast {
 
     mutating func remove(_ id: LinkID) { branches[id] = nil }
 
-    /// The links to consider. The index keeps a site's commit from costing more in a larger fleet.
+    /// The links that may carry a scope. A lookup by site avoids scanning a large fleet's links.
     static func candidates(for scope: Scope, in links: LinkTable) -> [LinkID] {
         if case .site(let site) = scope.audience { links.ids(concerning: site) } else { links.ids }
     }
