@@ -3,7 +3,7 @@
 /// Returns the next chunk of a stream, or an empty one at its end.
 package typealias ByteStream = () throws -> [UInt8]
 
-/// Opens a stream at its start. Detection reads the start of an input several times.
+/// Opens a stream at its start. Detecting an input's format requires opening it several times.
 package typealias ByteInput = () throws -> ByteStream
 
 /// The UTF-8 text of a cell.
@@ -34,7 +34,7 @@ package struct Row {
         return bytes[(index == 0 ? 0 : cells[index - 1].end)..<cells[index].end]
     }
 
-    /// Whether a spreadsheet stored the cell as a number, so that it has a decimal point.
+    /// Whether a spreadsheet stored the cell as a number. Its decimal separator is then always `.`.
     func isNumber(_ index: Int) -> Bool { index < cells.count && cells[index].isNumber }
 
     /// Whether the file protects the cell from conversion, as `="417"` does.
@@ -79,7 +79,7 @@ extension UInt8 {
 extension Bytes {
     package var string: String { String(decoding: self, as: UTF8.self) }
 
-    /// The text without surrounding spaces, tabs and no-break spaces.
+    /// The text without surrounding spaces, tabs and no-break spaces (C2 A0 in UTF-8).
     package var trimmed: Bytes {
         var (start, end) = (startIndex, endIndex)
         while start < end {

@@ -3,6 +3,9 @@
 import MeshTable
 
 /// Streams the rows of one worksheet. A formula gives the result that was saved with it.
+///
+/// In XLSX, `c` is a cell, `r` a row's number and `ht` its height. A cell's type is `n` (number),
+/// `b` (Boolean), `d` (date), `e` (error) or `s` (index of a shared string).
 final class SheetReader: RowReader {
     private let sheet: Workbook.Sheet
     private let workbook: Workbook
@@ -12,7 +15,7 @@ final class SheetReader: RowReader {
     private var line = 0
     /// For each column, the last line that an array formula fills.
     private var formulaEnds: [Int: Int] = [:]
-    /// For each column, the lowest merge that covers one of its cells.
+    /// For each column, a note on the range of merged cells that reaches furthest down.
     private var merges: [Int: ColumnNote] = [:]
     private var hiddenColumns: Set<Int> = []
 

@@ -66,7 +66,7 @@ final class XMLEvents {
         return queue[offset - 1]
     }
 
-    /// The text inside the element that has just started, without phonetic readings.
+    /// The text inside the element that has just started, without Excel's phonetic hints (`rPh`).
     ///
     /// - Parameter inner: only the text of these descendants counts; nil for the element's own.
     func text(of inner: String? = nil) throws -> [UInt8] {

@@ -51,7 +51,8 @@ package struct ClientFacts: Sendable {
     private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
         guard starts.count >= Self.startsNeeded else { return nil }
         let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]
-        // A gap includes downtime, so the issue lasts at most four times the shorter gap.
+        // A gap between starts includes downtime, so it can overstate a run. The issue therefore
+        // lasts at most four times the shorter of the last two gaps.
         let gap: UInt32 = starts[starts.count - 1] &- starts[starts.count - 2]
         guard span <= Self.crashLoopSeconds, gap <= span,
             now.nanoseconds / 1_000_000_000 < min(span, 4 * min(gap, span &- gap))
@@ -61,7 +62,8 @@ package struct ClientFacts: Sendable {
         return HealthIssue(.restarting, server, with: [.seconds: .count(span)])
     }
 
-    /// Warns of the first token to expire, of those used within their warning period.
+    /// Warns of the token that expires first. A token counts only if a client has used it near its
+    /// expiry: within `expiryWarning` or the last third of its lifetime, whichever is shorter.
     private func expiry(at server: String, now: Instant) -> HealthIssue? {
         let due = tokens.filter { name, lifetime, remaining in
             guard lifetime >= Self.lifetimeMin, let used: Instant = requests.tokens[name] else {

@@ -15,7 +15,7 @@ struct DiskGate: Sendable {
         case .now, .callback: return result
         case .blocking, .later: break
         }
-        // The probes run outside the reader threads, and report a failed disk themselves.
+        // Health probes run outside the reader threads, and report a failed disk themselves.
         if route.isUrgent { return result }
         if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
         let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data

@@ -8,8 +8,8 @@ package import MeshStore
 /// Performs the pending erasures, which are an operator's signed orders to destroy some keys'
 /// records, and publishes receipts that confirm them.
 ///
-/// When `begin` returns true, the host calls `nextStep` and performs each step until there is none.
-/// If a call or a step throws, the next `begin` starts over.
+/// When `begin` returns true, the caller (the *host*) calls `nextStep` and performs each step until
+/// there is none. If a call or a step throws, the next `begin` starts over.
 package struct ErasureJob: Sendable {
     package typealias Batch = [(scope: Scope, erasures: ErasureSet)]
 
@@ -32,7 +32,7 @@ package struct ErasureJob: Sendable {
         case publishReceipts
     }
 
-    /// What the receipts say: the number of erasures, and what this host achieves for them.
+    /// What the receipts say: the number of erasures, and how thoroughly this host can erase.
     private struct Goal: Equatable {
         let count: Int
         let outcome: ErasureReceipt.Outcome
@@ -42,7 +42,7 @@ package struct ErasureJob: Sendable {
     /// After this many runs, withheld receipts are reported once as a failure.
     private static let quietRuns: Int = 10
 
-    /// The host sets this while its files may hold what an earlier lease holder has erased.
+    /// Set while this host's files may hold data that another host erased from a shared database.
     package var withholdsReceipts: Bool = false
 
     private let writer: StoreWriter
@@ -56,7 +56,7 @@ package struct ErasureJob: Sendable {
 
     /// Starts a run if one is due. It does not read the database.
     ///
-    /// - Parameter outcome: what the step `scrubFiles` achieves on this host.
+    /// - Parameter outcome: how thoroughly the step `scrubFiles` can erase on this host.
     package mutating func begin(outcome: @autoclosure () -> ErasureReceipt.Outcome) -> Bool {
         let count: Int = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
         guard count > 0 else { return false }

@@ -106,7 +106,8 @@ package struct StoreRequestHandler {
             return false
         }
         writer.revocations.add(revocation) { [store] result in
-            // A server that is leaving writes nothing, but still receives the sender's record.
+            // A server that is leaving the mesh cannot write the revocation as a record of its own.
+            // That is no failure, because replication still brings it the sender's record.
             if case .failure(.leaving) = result { return }
             store.report(result, of: "save a revocation")
         }

@@ -45,7 +45,7 @@ final class NameCache: Sendable {
     }
 
     private func start(_ address: Address) -> EventLoopFuture<Answer> {
-        // A lookup cannot be cancelled, and may outlive the port's own event loop.
+        // Use the global event loops, as a lookup cannot be cancelled and may outlive its caller.
         let promise = MultiThreadedEventLoopGroup.singleton.any().makePromise(of: Answer.self)
         DispatchQueue(label: "mesh.dns").async {
             let answer = Self.lookUp(address)

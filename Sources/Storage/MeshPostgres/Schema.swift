@@ -4,10 +4,12 @@ internal import MeshStore
 
 /// The tables, in the schema `holdfast`, and their migrations.
 ///
-/// `store` leads every key and no transaction spans two stores. An `author` is a node ID followed
-/// by the writer generation, little-endian. `arrival` and `gone` are the feed positions at which a
-/// record was stored and superseded. `batch` holds commits, `tally` the counts of live records,
-/// `mark` metadata, and `loser` the losing commits of forks.
+/// Several servers can share the tables. Every key starts with `store`, the ID of one server's
+/// data, and no transaction spans two stores. An `author` is a node ID followed by the writer
+/// generation, little-endian. `arrival` and `gone` are the change feed positions at which a record
+/// was stored and superseded. `batch` holds commits, `tally` the counts of live records, `mark`
+/// metadata, `hole` the corrupt records to fetch again, and `evidence` signed commit headers. If an
+/// author signed two conflicting commits (a fork), `loser` holds the discarded one.
 ///
 /// Every secondary index is partial, even where its condition always holds, so only a query on that
 /// column can use it. With stale statistics the planner would pick any index for `store`.
@@ -41,7 +43,8 @@ enum Schema {
         CREATE TABLE holdfast.epoch(store bigint, name bytea, start bigint NOT NULL,
             term bigint NOT NULL, PRIMARY KEY(store, name))
         """,
-        // A superseded record has `gone`, `share`, `by_author` and `by_sequence`; a live one none.
+        // Only a superseded record has `gone`, `share` (the quota under which it is retained), and
+        // `by_author` and `by_sequence` (the record that superseded it).
         """
         CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
             merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,
@@ -78,7 +81,7 @@ enum Schema {
             key bytea, PRIMARY KEY(store, scope, key))
         """,
         "CREATE INDEX notice_feed ON holdfast.notice(store, arrival) WHERE arrival IS NOT NULL",
-        // The digest trees, and the leaves that changed since they were computed.
+        // The digest trees (`place` is the index within a level), and their outdated leaves.
         """
         CREATE TABLE holdfast.digest(store bigint, level bigint, place bigint,
             scope text COLLATE "C", author bytea, hash bytea NOT NULL,
@@ -110,7 +113,8 @@ enum Schema {
         CREATE TABLE holdfast.revocation(store bigint, hash bytea, bytes bytea NOT NULL,
             PRIMARY KEY(store, hash))
         """,
-        // Responses by the hash of their idempotency key. Those of neighbours count downwards.
+        // Responses by the hash of their idempotency key. `number` runs 1, 2, … for this server's
+        // requests, and -1, -2, … for those that a neighbouring server applied.
         """
         CREATE TABLE holdfast.answer(store bigint, number bigint NOT NULL, name bytea,
             bytes bytea NOT NULL, PRIMARY KEY(store, name))

@@ -7,6 +7,9 @@ internal import MeshCrypto
 ///
 /// If this server's records are encrypted, so are these keys. A thief who takes all servers of a
 /// site can therefore decrypt none of them.
+///
+/// Each key is a local note of the kind `deposit`. The note's name is the owner's 32-byte node ID
+/// and the key's hash. Its value is an 8-byte serial number and the key.
 package struct EscrowedKeys: Sendable {
     /// A server normally has one key. Beyond this limit only the newest key is replaced, so an
     /// attacker with a copy of the server's disk cannot evict the real one.

@@ -10,8 +10,8 @@ package import MeshTrust
 /// An implementation validates nothing itself. `SQLiteRecords` is the default, and the tests
 /// compare it with an in-memory implementation.
 ///
-/// `perform` is asynchronous. The other calls block, so tasks make them on `readers` and work
-/// queues on their own threads. Debug builds check that the engine's thread does not read.
+/// `perform` is asynchronous, but the other calls block. A Swift task must make them on `readers`,
+/// while a work queue uses its own thread. Debug builds check that the engine's thread never reads.
 package protocol RecordStore: Sendable {
     /// Announces every transaction that changed something, including those of other processes.
     var notifier: CommitNotifier { get }

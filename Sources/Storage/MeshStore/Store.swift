@@ -78,7 +78,8 @@ package final class Store: Sendable {
             if suspension == nil { try records.save(identity.certificate) }
             try reader.certificates.reloadOwn()
         } catch {
-            // The certificate also has its own file, and this copy is for peers.
+            // A full disk must not prevent the start: only peers need the database's copy of the
+            // certificate, because this node reads its own from a file.
             guard StoreError(error) == .diskFull else { throw StoreError(error) }
             statistics.isDiskFull.store(true, ordering: .relaxed)
         }

@@ -29,7 +29,7 @@ import Testing
         #expect(status([peer(hour, .relay), peer(.zero)]) == .wrong(hour))
     }
 
-    @Test func `needs two peers that agree where none outranks it`() {
+    @Test func `needs two agreeing peers to call it wrong without the centre's time`() {
         #expect(status([]) == .unconfirmed)
         #expect(status([peer(hour)]) == .disputed(hour))
         #expect(status([peer(hour), peer(.zero - hour)]) == .disputed(hour))
@@ -54,6 +54,8 @@ import Testing
 @Suite struct `A host's clock` {
     @Test func `is corrected only by a majority of at least two peers`() {
         var clock = HostClock()
+        // Each call takes one clock offset per peer. It returns the new correction, or nil if the
+        // correction has not changed.
         #expect(clock.updateCorrection([.seconds(9000)]) == nil)
         #expect(clock.updateCorrection([.seconds(9000), .zero]) == nil)
         #expect(

@@ -36,7 +36,7 @@ extension [Effect] {
     }
 
     @Test(arguments: [false, true])
-    func `needs every neighbour and nobody else`(lastAgrees: Bool) {
+    func `succeeds only once every other server of the site has agreed`(lastAgrees: Bool) {
         var harness = EngineHarness(own.certificate, key: own.nodeKey)
         let (first, _) = harness.link(mesh.identity("b", site: "s1").certificate, dialled: true)
         let (last, _) = harness.link(mesh.identity("c", site: "s1").certificate, dialled: true)
@@ -55,11 +55,12 @@ extension [Effect] {
     }
 
     @Test(arguments: ["s1", "s2"])
-    func `reaches the store only from a neighbour, within a limit`(site: String) {
+    func `makes a server queue at most 256 fences, and none from other sites`(site: String) {
         var harness = EngineHarness(own.certificate, key: own.nodeKey)
         let (link, _) = harness.link(mesh.identity("b", site: site).certificate, dialled: true)
         let message: [UInt8] = LinkMessage.fence(1, fence.encoded).encoded
         let stored = (0..<300).flatMap { _ in harness.step(.message(link, message)).storedFences }
+        // The test never completes a store request, and at most 256 fences may be pending.
         #expect(stored.count == (site == "s1" ? 256 : 0))
     }
 }

@@ -99,6 +99,7 @@ import Testing
             _ = harness.wait(5)
             count += reports(harness.step(counted([menu: 1]))).count
         }
+        // 60 seconds have passed, and an unchanged report is repeated every 30.
         #expect(count == 2)
         _ = harness.wait(5)
         var full = StoreCounts()
@@ -107,8 +108,9 @@ import Testing
         #expect(sent.first?.1.content.healthCodes == [.diskFull])
     }
 
-    @Test func `wait for the first assessment, and are sent early only if issue codes change`() {
+    @Test func `wait for the first health check, and are sent early only if issue codes change`() {
         func issues(_ detail: UInt8) -> Input {
+            // The largest issue that fits: the code takes 1 byte, and the length prefixes take 4.
             let details = [UInt8](repeating: detail, count: ReportedIssue.byteCountMax - 5)
             return .maintenance(.issues([ReportedIssue(code: "x", subject: "", details: details)]))
         }
@@ -161,6 +163,8 @@ import Testing
         #expect(harness.engine.reports.all.values.first?.isFresh(now: harness.now) == false)
     }
 
+    /// A beacon is a server's announcement on the LAN. One that another process has signed with
+    /// this server's key reveals that a copy of the server is running.
     @Test func `list a duplicate of their server while its beacons arrive`() {
         var harness = EngineHarness(own)
         let (_, _) = harness.link(centre, dialled: true)

@@ -102,6 +102,8 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         try store.reader.certificates.add(other.identity.certificate)
         let gone = try other.record("o", kind: .delete)
         #expect(try await store.receive(other.message(orders, [gone])).refusal == .wrongMerge)
+        // An unknown extension with a tag below 128 is critical: the record is refused as coming
+        // from a newer release. An unknown extension with a higher tag is skipped.
         let newer = Record(
             kind: .put, stamp: HybridTime(1), key: try RecordKey("n"), context: .empty,
             contentType: "", body: [], extensions: Extensions([.init(tag: 1, bytes: [1])]))
@@ -114,6 +116,8 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         for refusal in refusals { #expect(refusal.blocksLog) }
     }
 
+    /// A node starts a new log with each writer generation. The first commit can *inherit* an
+    /// earlier log, which declares that the node had seen that log up to a sequence number.
     @Test func `has its commit deferred if it inherits an unknown generation`() async throws {
         let forged = attacker.message(
             prices, [try attacker.record("a")],

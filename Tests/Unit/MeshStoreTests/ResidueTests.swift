@@ -60,6 +60,8 @@ import Testing
         }
     }
 
+    /// Throws unless the database is consistent and has the 8,000 remaining rows. `mesh.corrupt`
+    /// only serves to run the SQL, in which a false result violates the CHECK constraint.
     private func expectIntact() throws {
         try mesh.corrupt(
             identity,
@@ -94,6 +96,8 @@ import Testing
             for sector in stride(from: torn % 2 * 512, to: 4096, by: 1024) {
                 bytes[start + sector..<start + sector + 512] = cleared[sector..<sector + 512]
             }
+            // While its gap is being zeroed, a page has an interim checksum in its last 8 bytes.
+            // That checksum ignores the gap, so the page is valid whichever sectors were written.
             let sum = PageGap.interimChecksum(ofCleared: cleared, number: start / 4096 + 1)
             withUnsafeBytes(of: sum.littleEndian) {
                 bytes.replaceSubrange(start + 4088..<start + 4096, with: $0)
@@ -107,7 +111,7 @@ import Testing
         try await removeResidue(from: storage)
         storage.store.close()
         #expect(try residueCount() == 0)
-        // Earlier releases know only the final checksum.
+        // Every page must have its normal checksum again, because earlier releases know no other.
         let swept = try Data(contentsOf: URL(filePath: path))
         for number in 1...swept.count / 4096 {
             let page = Array(swept[(number - 1) * 4096..<number * 4096])

@@ -21,7 +21,8 @@ private let prices = Scope("prices@site/s1")!
         let centre = try await mesh.centre(["prices": .prices])
         let store = try mesh.store(mesh.identity("store"))
         #expect(try await store.reconcile(with: centre) != nil)
-        // Overwrite one key until its superseded versions nearly fill the capacity.
+        // Overwrite one key until a trim is nearly due, which is at 1/64 above the capacity. Each
+        // version is estimated to take 64 bytes more than its body.
         let body = [UInt8](repeating: 1, count: 60_000)
         let write = WriteRequest(
             scope: prices, writes: [Write(.put, try RecordKey("k"), body: body)])
@@ -32,6 +33,8 @@ private let prices = Scope("prices@site/s1")!
         // One of these writes exceeds the capacity. The next transaction notices that, and queues a
         // trim, which shares a transaction with the second revocation.
         for number in 0..<6 {
+            // Each "thief" is a stolen server that writes one key, which its revocation must
+            // remove.
             let revocations = try ["a", "b"].map { name in
                 let thief = PeerWriter(mesh.identity("thief-\(number)\(name)"))
                 try store.reader.certificates.add(thief.identity.certificate)
@@ -69,6 +72,7 @@ private let prices = Scope("prices@site/s1")!
         let capacity = UndoClass.own.capacity.bytes
         let large = [UInt8](repeating: 1, count: 60_000)
         let key = try RecordKey("large")
+        // Fill the capacity with large versions, allowing 100 bytes of overhead for each.
         for _ in 0...capacity / 60_100 {
             _ = try await store.writer.write(
                 WriteRequest(scope: prices, writes: [Write(.put, key, body: large)]))
@@ -118,6 +122,7 @@ private let prices = Scope("prices@site/s1")!
             seen = [thieves[number].last]
         }
         store.writer.waitUntilIdle()
+        // Only about a third of the junk versions fit, so the rest must have been dropped.
         #expect(store.reader.statistics.counts.undoDropped > 800)
         for thief in thieves {
             let revocation = Revocation(

@@ -21,7 +21,7 @@ package struct ProduceRound: Sendable {
         var failure: Failure?
     }
 
-    /// Keyed by the delivery's index. A deletion can have two records: its event and a tombstone.
+    /// Keyed by the event's index. A deletion can have two records: its event and a tombstone.
     private var entries: [Int: Entry] = [:]
     package private(set) var pending = 0
     package private(set) var firstFailure: Failure?
@@ -42,13 +42,13 @@ package struct ProduceRound: Sendable {
         firstFailure = firstFailure ?? failure
     }
 
-    /// The deliveries to resend one at a time, to find out which of them is invalid.
+    /// The events to resend one at a time, to find out which of them is invalid.
     package var suspects: [Int] {
         guard entries.count > 1 else { return [] }
         return entries.compactMap { if case .invalid = $0.value.failure { $0.key } else { nil } }
     }
 
-    /// A delivery stays unconfirmed if an earlier one with the same key is unconfirmed. Otherwise
+    /// An event stays unconfirmed if an earlier one with the same key is unconfirmed. Otherwise
     /// only the older value would be resent, and would become the key's latest record.
     package func writeOutcomes(to report: inout SendReport) {
         var blockedKeys: Set<String> = []

@@ -2,7 +2,8 @@
 
 package import MeshAPI
 
-/// Names the subject, topic or routing key of an event.
+/// Names the subject, topic or routing key of an event. To locate a variable in a name, methods
+/// render it as `\0`, which no valid template or escaped value contains.
 package struct Route: Sendable {
     package enum Variable: String, LosslessStringConvertible, Sendable {
         case namespace, site, key

@@ -6,7 +6,7 @@ import MeshClient
 /// Mirrors a table into records, by a snapshot and then by logical replication.
 ///
 /// Whatever the stream cannot express is repaired by another snapshot, which writes only the
-/// differences. An advisory lock elects one bridge.
+/// differences. An advisory lock elects one bridge. `waiting: 1` reports a backlog of unknown size.
 actor PostgresSource: RowSource {
     private enum Phase {
         case disconnected

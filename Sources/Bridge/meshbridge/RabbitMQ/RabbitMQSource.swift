@@ -39,7 +39,8 @@ actor RabbitMQSource: RelockingSource {
 
     func receive() throws -> Received {
         let connection = try connection.requireOpen()
-        // If `open` did this, a paused source would use up the queue's delivery limit.
+        // Consuming starts here and not in `open`. A paused source would otherwise fetch messages
+        // without acknowledging them, and their redeliveries would exhaust the delivery limit.
         if !isConsuming { try connection.consume(queue, prefetch: UInt16(Received.countMax)) }
         isConsuming = true
         var received = Received()

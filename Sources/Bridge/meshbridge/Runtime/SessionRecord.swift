@@ -19,8 +19,8 @@ struct SessionRecord: Sendable {
         try await mesh.requireOpen().write([.put(key, session.utf8, type: "text/plain")])
     }
 
-    /// Reports lost messages at once. A paused source never calls `receive`, and after a restart
-    /// the new session would look intact.
+    /// Reports lost messages now instead of in the source's `receive`, which is not called during a
+    /// pause. If the bridge restarted first, it would find the new session and never report a loss.
     func reportLoss(_ gap: String?) async throws {
         if let gap { try await monitor.requireOpen().reportGap(gap) }
     }

@@ -71,7 +71,7 @@ struct PeerTable {
         return columns
     }
 
-    /// Explains the rows that the server's own list omits, such as outages at other sites.
+    /// The peers' issues that the queried server has not listed, such as outages at other sites.
     private func issuesOfRows(besides listed: [IssueView]) -> [IssueView] {
         func identity(_ issue: IssueView) -> String {
             // The servers of a site count the same unsent records.

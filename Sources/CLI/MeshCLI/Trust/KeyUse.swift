@@ -3,7 +3,8 @@
 import MeshCore
 import MeshTrust
 
-/// How a command uses the operator's keys, which decides whether an outdated copy may be used.
+/// How a command uses the operator's key directory. This decides whether the command may run if the
+/// directory's root document (the versioned list of trusted keys) differs from the server's.
 enum KeyUse: Equatable {
     /// Verifies documents, or signs with keys that the root document does not name.
     case verification
@@ -11,7 +12,7 @@ enum KeyUse: Equatable {
     case signature(by: Role)
     /// Signs a policy, which must also be later than the namespace's current one.
     case policy(namespace: String)
-    /// Issues tickets, whose faults would show only when a host joins.
+    /// Issues enrolment tickets. A wrong key would go unnoticed until a host tries to join.
     case tickets
     /// Signs the next root document or secret.
     case rotation

@@ -32,7 +32,8 @@ struct Link {
 
 /// The established links, at most one for each peer, and the scopes that their ends may read.
 ///
-/// The article `FleetChangeFormat` has the rules by which fleet changes regroup both ends.
+/// A server's groups decide which group scopes it may read. A *fleet change* is an operator's order
+/// that can add a site to a group or remove it. The article `FleetChangeFormat` has the rules.
 struct LinkTable {
     enum Admission: Equatable {
         case accepted
@@ -163,7 +164,7 @@ struct LinkTable {
         return previous
     }
 
-    /// Updates the peers' groups, and returns the links on which other scopes may be shared.
+    /// Updates the peers' groups, and returns the links whose shared scopes may have changed.
     mutating func regroup(since previous: FleetState, all: Bool) -> [LinkID] {
         func hasChanged(_ site: String) -> Bool {
             fleet.groupsVersion(of: site) != previous.groupsVersion(of: site)

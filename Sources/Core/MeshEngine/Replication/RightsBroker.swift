@@ -16,10 +16,10 @@ struct RightsBroker {
         let number: UInt64
     }
 
-    /// How long a server keeps rights from a competitor with a higher node ID. Without this
-    /// asymmetry two servers would each return the rights before their own writes could use them.
+    /// If two servers need the same rights, the one with the lower node ID delays its transfer this
+    /// long. Otherwise each would hand the rights back before its own write could use them.
     private static let precedence: Duration = .milliseconds(150)
-    /// Routed requests are remembered for this long, so that their copies are dropped.
+    /// How long a routed request (one relayed by other servers) is remembered, to drop duplicates.
     private static let routedPeriod: Duration = .seconds(1)
     private static let routedPerLinkMax: Int = 1024
     private static let routedMax: Int = 16_384
@@ -30,7 +30,7 @@ struct RightsBroker {
     /// The number of each peer's requests that are delayed, or that the store has yet to decide.
     private var openRequests: [LinkID: Int] = [:]
     private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
-    /// The writes that wait until this server may use its own rights.
+    /// The writes that wait while this server catches up, or while another may hold its rights.
     private var parked: [RightsSearch.WaitingWrite] = []
     private var routed: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]

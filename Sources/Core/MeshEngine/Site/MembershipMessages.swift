@@ -25,8 +25,8 @@ extension Membership {
         }
     }
 
-    /// Replays the stored presence with which a node left. If that is unreadable, the node only
-    /// counts as unreachable.
+    /// After a restart, replays the stored message (a `Presence`) in which a node announced that it
+    /// was leaving. If the message is unreadable, the node only counts as unreachable.
     mutating func restoreDeparture(of known: KnownNode, now: Instant) {
         guard let bytes = known.departure else { return }
         var reader = WireReader(bytes)

@@ -12,7 +12,7 @@ struct SendQueue {
         var rank: Int = 0
     }
 
-    /// A file chunk gives way at most this many times in a row, because anti-entropy waits for it.
+    /// Other messages overtake a file chunk at most this often in a row, as it delays anti-entropy.
     private static let yieldsMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
@@ -71,7 +71,8 @@ struct SendQueue {
         kind != .content && queues[kind]?.first?.rank == TrafficClass.content.rank
     }
 
-    /// Those of the last 16 scopes in line that have just one message; none while rank 0 waits.
+    /// The scopes with only one queued message, which may be sent on a full link if it is small.
+    /// Only the last 16 scopes of rank 1 are examined, and none while rank 0 has messages.
     var sparseScopes: Set<TrafficClass> {
         turns[0].isEmpty ? Set(turns[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
     }

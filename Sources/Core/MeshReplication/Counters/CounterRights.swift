@@ -9,6 +9,9 @@ package import MeshCore
 /// holds during any network partition. This is escrow (O'Neil, 1986) as a replicated type (Balegas
 /// et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants",
 /// 2015).
+///
+/// A *cell* is the record of one server's increments and transfers. A *successor* takes over the
+/// rights of a server that is gone for good, and an *heir* those of a temporarily absent server.
 package struct CounterRights: Sendable {
     package struct Holder: Hashable, Sendable {
         package let shortID: UInt64
@@ -23,7 +26,7 @@ package struct CounterRights: Sendable {
     private let succession: RightsSuccession
     /// The balances that the cells show.
     private let recorded: [UInt64: Int128]
-    /// The balances of the present servers, after succession and charges.
+    /// The balances after successors have taken over and `chargeDebts` has run.
     private var balances: [UInt64: Int128]
     /// How much of the other servers' debts each holder covers.
     private var charges: [UInt64: Int128] = [:]
@@ -39,8 +42,9 @@ package struct CounterRights: Sendable {
     }
 
     /// Deducts negative balances (debts) from the positive ones. A debt arises if a server
-    /// subtracts without a floor, or gives away the rights of an addition that proves to be a
-    /// duplicate. Holders are charged in order of ID, so no sale can move a charge to another one.
+    /// subtracts with a write that ignores the bound, or gives away the rights of an addition that
+    /// proves to be a duplicate. Servers are charged in order of ID, not of balance, so that one
+    /// server's decrement cannot shift its charge to another server.
     private mutating func chargeDebts() {
         // Bounded: 128 bits hold the sum of far more amounts than a key has.
         var debt: Int128 = balances.values.reduce(0) { $0 - min(0, $1) }
@@ -95,13 +99,13 @@ package struct CounterRights: Sendable {
         }
     }
 
-    /// A server's rights. They are negative if it has overdrawn them by writes without a floor.
+    /// A server's rights. They are negative if it has overdrawn them by ignoring the bound.
     package func of(_ node: NodeID) -> Int64 {
         let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
         return shortID == succession.suspended ? 0 : amounts[shortID].map(Self.clamped) ?? 0
     }
 
-    /// The balances after each absent server's rights pass to its heir, but not to that one's heir.
+    /// The balances after each absent server's rights pass to its heir. They never pass on twice.
     private var amounts: [UInt64: Int128] {
         var amounts: [UInt64: Int128] = balances
         for released in succession.heirs.keys { amounts[released] = nil }

@@ -8,7 +8,7 @@ package enum MergeKind: UInt8, CaseIterable, Sendable {
     case register = 1
     /// Write-once entries. Nothing is superseded, and reads show the entry that was stored first.
     case log = 2
-    /// A sum of per-node cells. Only a node itself replaces its cell.
+    /// A sum of *cells*: records that each total one node's increments, and that only it replaces.
     case counter = 3
     /// A JSON object whose top-level fields are versioned separately.
     case fields = 4

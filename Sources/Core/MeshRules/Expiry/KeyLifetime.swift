@@ -19,7 +19,7 @@ package struct KeyLifetime: Sendable {
         let hasFields: Bool = puts.contains { !$0.record.part.isEmpty }
         var found: [(Lifetime, Dot)] = []
         for version in puts {
-            // A renewal does not rewrite the record that created the object.
+            // Skip the record that created the object: extending its lifetime rewrites only fields.
             if hasFields, version.merge == .fields, version.record.part.isEmpty { continue }
             guard version.merge.supportsExpiry, let lifetime = version.record.lifetime else {
                 return nil
@@ -34,8 +34,7 @@ package struct KeyLifetime: Sendable {
     /// The longest time to live.
     var milliseconds: UInt64 { UInt64(all.map(\.seconds).max() ?? last.seconds) * 1000 }
 
-    /// A hash of the lifetimes. A renewal changes it, but a rewrite with the same lifetime does
-    /// not.
+    /// A hash of the lifetimes. Extending one changes the hash, but a mere rewrite does not.
     var id: [UInt8] {
         let bytes: [UInt8] = all.sorted().flatMap { $0.field.bytes }
         return Array(Blake2b.hash(bytes).array.prefix(8))
@@ -48,8 +47,8 @@ extension MergeKind {
 }
 
 extension [StoredVersion] {
-    /// The versions that readers see. An expiry yields to a concurrent value or deletion, and
-    /// several expiries count as one.
+    /// The versions that readers see. An expiry is the tombstone written when a lifetime ends. A
+    /// concurrent value or deletion hides it, and of several expiries only one is shown.
     var withoutOverruledExpiries: [StoredVersion] {
         let expiries: [StoredVersion] = filter(\.record.isExpiry)
         guard let first = expiries.min(by: { $0.precedes($1) }) else { return self }

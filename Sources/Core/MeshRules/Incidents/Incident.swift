@@ -9,8 +9,8 @@ package import MeshReplication
 package struct Incident: Hashable, Sendable {
     /// Raw values are part of the API and of the record.
     package enum Kind: String, CaseIterable, Sendable {
-        /// The server lost writes, signed contradictory commits, runs twice, or had records
-        /// removed.
+        /// In this order: the server lost writes, it signed contradictory commits, a copy of it is
+        /// running too, or some of its records were removed.
         case rollback, fork, clone, discarded
         /// A bounded counter fell below zero.
         case floorBreached = "floor_breached"
@@ -18,7 +18,8 @@ package struct Incident: Hashable, Sendable {
         case numberRepeated = "number_repeated"
     }
 
-    /// An affected record. Its key is hashed, because erasing personal data skips system scopes.
+    /// An affected record. Only a hash of its key is stored, because a key can be personal data,
+    /// and erasures do not reach the system scope that holds incidents.
     package struct Item: Hashable, Sendable {
         package let scope: Scope
         package let dot: Dot
@@ -44,7 +45,8 @@ package struct Incident: Hashable, Sendable {
     package var acknowledgedAt: UInt64?
     package var reporters: Set<NodeID> = []
     package private(set) var items: [Item] = []
-    /// The affected records, each mapped to a number that all servers agree on, to count it once.
+    /// One number for each affected record: a hash of its log plus its sequence number. All servers
+    /// compute the same numbers, so a record that several of them report is counted once.
     private var points: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {

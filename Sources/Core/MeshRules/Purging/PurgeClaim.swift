@@ -8,18 +8,19 @@ package import MeshReplication
 /// Purge lists name the records that all replicas remove. They are lost if the central server that
 /// wrote them is revoked, and a stale replica could then bring those records back.
 package struct PurgeClaim: Sendable {
+    /// What the central server that validates a claim knows.
     package struct Evidence {
-        /// The records that it has seen in a purge list.
+        /// The records that the central server has seen in a purge list.
         package var onceListed = DotSet()
-        /// The records within the frontiers of its logs.
+        /// The records that it knows were written, because its logs reach that far.
         package var known = DotSet()
         /// The records for which it has rows, live or not.
         package var stored = DotSet()
-        /// The claimant, and the authors that have left or are revoked.
+        /// The authors for whom the claimant may speak: itself, and those that left or are revoked.
         package var represented: Set<NodeID> = []
         /// How long the claim has waited here.
         package var age: Duration = .zero
-        /// Whether a central server was revoked within the claim period.
+        /// Whether a central server was revoked within `PurgeLedger.claimPeriod`.
         package var hasLostCentre: Bool = false
 
         package init() {}

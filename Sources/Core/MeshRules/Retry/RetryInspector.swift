@@ -16,6 +16,9 @@ extension RuleContext {
 
 /// Stores idempotency entries for the requests in a neighbour's commit, and queues those that were
 /// applied twice for repair. A neighbour is a server to which this server's clients can fail over.
+///
+/// A *cell* is the record in which one server totals its increments of a counter. A *reassertion*
+/// is a record that repeats a write in order to supersede a stale retry.
 struct RetryInspector {
     private let author: LocalAuthor
 
@@ -35,7 +38,8 @@ struct RetryInspector {
             admitted.merge == .counter
                 || admitted.records.contains(where: { $0.extensions[RequestInfo.tag] != nil })
         else { return }
-        // A variable that held a `RetryDetection` would make the next change copy the workspace.
+        // Each `RetryDetection` is a temporary, because it holds a copy of `work`. If it stayed
+        // alive in a variable, the next change of `work` would trigger a copy-on-write.
         let next: Dot = author.dotAfterHead(of: scope, in: work)
         if admitted.merge == .counter {
             inspectCells(of: admitted, next: next, in: &work, retries: &retries)

@@ -23,7 +23,7 @@ struct TracedVersion {
         }
     }
 
-    /// Whether the same write exists under another dot.
+    /// Whether the same write also exists under another dot (author and sequence number).
     var isCopy: Bool { attempts != nil || reassertion != nil }
 
     /// Whether another server took the request first.
@@ -45,6 +45,10 @@ struct TracedVersion {
 /// A duplicate attempt can overwrite, or conflict with, a value that the client wrote later. The
 /// author of that value then *reasserts* it: it writes the value again with a version vector that
 /// covers the duplicate. See the design in `Documentation/Internals/Retries.md`.
+///
+/// An *attempt* is one server's application of the request. A write's *origin* is the timestamp of
+/// its earliest attempt. A write that has seen one of a request's *anchor* dots is later than the
+/// request. A record's `part` is its field name, or empty for the whole object.
 struct VersionRepair {
     /// How long after a delayed attempt the value that it overwrote is restored.
     static let restoreMilliseconds: UInt64 = 600_000
@@ -71,7 +75,7 @@ struct VersionRepair {
             let stale = version.isLive ? staleSiblings(of: version) : displacers(of: version)
             return stale.isEmpty ? nil : (version, stale)
         }
-        // Rewriting a whole object supersedes its author's fields, so they follow it.
+        // Rewriting a whole object supersedes its author's fields, so those are rewritten after it.
         if plans.contains(where: { $0.version.held.record.part.isEmpty }) {
             let planned = Set(plans.flatMap { $0.stale + [$0.version] }.map(\.held.dot))
             plans += own.filter {
@@ -85,11 +89,11 @@ struct VersionRepair {
             + own.filter { $0.isLive && $0.held.record.part.isEmpty }.flatMap(tombstones)
     }
 
-    /// Whether a version is later than a write of which `copy` is one of several copies.
+    /// Whether the client wrote `version` after the write that `copy` duplicates.
     private func outranks(_ version: TracedVersion, _ copy: TracedVersion) -> Bool {
         if version.isSameWrite(as: copy) { return false }
-        // A reassertion's context covers more than its client had seen. It stands in only when the
-        // original is no longer retained.
+        // Use the original record's version vector (`context`) if that record is still retained,
+        // because a reassertion's vector covers more than the client had seen.
         let seen = (original(of: version) ?? version.held).record.context
         let anchors =
             (copy.attempts?.anchors ?? []) + (copy.reassertion.map { [$0.original.dot] } ?? [])
@@ -138,7 +142,7 @@ struct VersionRepair {
                 stale.append(other)
                 continue
             }
-            // A reassertion that covers it only by way of a stale retry says nothing about it.
+            // Ignore a reassertion that covers `version` only because it superseded a stale retry.
             guard let reassertion = other.reassertion, original(of: other) != nil,
                 !reassertion.overruled.contains(where: { $0.dot == version.write.dot })
             else { return [] }
@@ -152,8 +156,8 @@ struct VersionRepair {
             of: version, kind: record.kind, part: record.part, body: record.body, over: stale)
     }
 
-    /// Deletes stale fields of an object that was deleted or created again. A context on the whole
-    /// object would also cover the other fields of their author.
+    /// Deletes the stale fields of an object that was deleted or created again, one by one.
+    /// Reasserting the whole object would also supersede other fields by the same author.
     private func tombstones(under whole: TracedVersion) -> [Correction] {
         let fields = versions.filter { $0.isLive && !$0.held.record.part.isEmpty }
         return Dictionary(grouping: fields, by: \.held.record.part)

@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Restores the records that were superseded by ones that a revocation or a fork has removed.
+/// Undoes the overwrites of records that a revocation or a fork has removed. For example, if B
+/// superseded A and B is removed, A becomes live again. A *family* is a node's logs in one scope.
 ///
 /// A restored record was retained with its commit's proof, so it replicates like any other. If that
 /// commit was quarantined meanwhile, the next scrub finds the record and fetches the commit again.
@@ -28,6 +29,8 @@ struct Restoration {
     let reads: ReadSet
 
     /// - Parameters:
+    ///   - changedLineages: Families that lost a log's first commit, which orders that log after
+    ///     earlier ones. Any superseded record of such a family may be live again.
     ///   - truncated: Logs whose heads move back to their last remaining commit.
     ///   - rewrites: Records that the transaction writes again next. The last phase also reads
     ///     their keys, which saves a round trip.

@@ -5,8 +5,9 @@ internal import MeshReplication
 
 /// Decides whether this node may apply an increment. See the article `CounterFormat`.
 ///
-/// Each node totals its increments in its own record, called a cell. A decrement *with a floor* may
-/// spend only this node's rights, which are its share of the counter's value.
+/// Each node totals its increments in its own record, called a cell. A decrement *with a floor*
+/// must not take the counter below zero. It may therefore subtract only this node's *rights*: the
+/// part of the counter's value that is reserved for this node.
 struct CounterLimits {
     private let author: Author
     private let succession: RightsSuccession
@@ -29,7 +30,7 @@ struct CounterLimits {
         max(0, min(rights.of(author.node), value))
     }
 
-    /// Refuses an amount that, with the request's earlier ones, exceeds what this node may spend.
+    /// Throws if a decrement, together with the request's earlier ones, exceeds this node's rights.
     func checkFloor(
         for amount: Int64, of name: KeyName, view: CounterView, after planned: PlannedKey
     ) throws(WriteRefusal) {
@@ -37,12 +38,12 @@ struct CounterLimits {
         let value: Int64 = view.value
         let rights = CounterRights(view.cells, succession: succession)
         let own: Int64 = spendable(rights, value: value)
-        // Bounded: both are below 2^53.
+        // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
         let wanted: Int64 = -amount - planned.added.amount
         guard own < wanted else { return }
         let ownID = CounterCell.Transfer.shortID(of: author.node)
         let lacking: Int64 = min(wanted - own, CounterSpecification.amountMax)
-        // If the whole counter is too low, no peer is asked for rights that it could still use.
+        // If the whole counter is too low, the write fails anyway, so no peer is asked for rights.
         let holders: [CounterRights.Holder] =
             value < wanted ? [] : rights.holders.filter { $0.shortID != ownID }
         throw .floor(
@@ -69,7 +70,7 @@ struct CounterLimits {
             range.contains(after) || after.magnitude < before.magnitude,
             own.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(planned.added.count) })
         else { throw .counterFull("'\(key)' would exceed the counter limit of \(limit)") }
-        // With more, the cell would no longer list the first of them when the request is retried.
+        // A retry is recognised only by the last `recentMax` increments, which the cell lists.
         guard planned.added.count < CounterSpecification.recentMax else {
             throw .limit(
                 "a batch can increment '\(key)' at most \(CounterSpecification.recentMax) times")

@@ -13,7 +13,7 @@ internal import MeshTrust
 /// task of its own on the reader threads.
 struct RemovalJobs: Sendable {
     private static let interval: Duration = .seconds(1)
-    /// How often a server with expiry timers asks whether its clock has been confirmed.
+    /// How often a server with expiry timers checks whether the centre has confirmed its time.
     private static let clockInterval: Duration = .seconds(5)
     /// A shorter failure of expiry, such as a busy moment, is no health issue.
     private static let failureGrace: Duration = .seconds(3)
@@ -87,6 +87,7 @@ struct RemovalJobs: Sendable {
 
     func runErasures(scrubbing files: FileScrub) async {
         var job = ErasureJob(writer: writer)
+        // Confirm no erasure until the index is free of what earlier lease holders have erased.
         job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {

@@ -47,7 +47,8 @@ package struct RevocationRegistry: Sendable {
         }
     }
 
-    /// What an operator needs to sign a revocation: where each log of the server would end.
+    /// What an operator needs to sign a revocation: where each log of the server would end. In the
+    /// result, `life` is a log's writer generation, and `lists` names the lists of valid commits.
     ///
     /// - Parameter since: milliseconds since 1970 from which its writes are distrusted.
     package func plan(

@@ -102,8 +102,8 @@ struct Setting: Sendable {
 
     static func flag(of key: String) -> String { key.replacing(".", with: "-") }
 
-    /// In the order in which they are applied. `DataGroup` must be first, because `data` replaces
-    /// all of `mesh` and `api`.
+    /// The groups, in the order in which they are applied. `DataGroup` must be first, because the
+    /// setting `data` resets `Settings.mesh` and `Settings.api`, which later groups modify.
     static let groups: [any SettingGroup.Type] = [
         DataGroup.self, StoreGroup.self, NetworkGroup.self, ContentGroup.self, HTTPGroup.self,
         LogGroup.self,

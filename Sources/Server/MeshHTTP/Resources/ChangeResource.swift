@@ -12,6 +12,7 @@ internal import NIOHTTP1
 struct ChangeResource: Sendable {
     let changes: ChangeService
     let feeds: Quota
+    /// Whether to use the feed format of old clients, which has no checkpoints.
     let isLegacy: Bool
 
     func get(_ call: Call) throws -> Response {
@@ -166,6 +167,7 @@ private struct FeedFormat: Sendable {
     private func append(_ record: MeshRecord, to buffer: inout ByteBuffer) {
         var view = RecordView(record, hasValue: hasValues)
         (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
+        // `life` is the API's name for the writer generation.
         view.life = record.dot.map { String($0.author.generation.value) }
         view.removal = record.removal
         view.cause = record.cause.map {

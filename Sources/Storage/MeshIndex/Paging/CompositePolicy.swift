@@ -2,9 +2,10 @@
 
 /// Decides which composite indexes a namespace has, from the cost of its queries in SQLite steps.
 ///
-/// A free slot goes to the first expensive query. After that, the lack of an index must have cost a
-/// threshold of steps before it replaces the least recently used one. The threshold doubles with
-/// each replacement, so that alternating queries cause few builds.
+/// Below `indexesMax`, the first expensive query gets its index at once (`isEager`). Otherwise the
+/// steps that queries waste without an index are summed, and at a threshold that index replaces the
+/// least recently used one. Each replacement doubles the threshold, so that alternating queries
+/// cause few builds.
 package struct CompositePolicy: Sendable {
     /// Each index adds one B-tree entry to each record.
     package static let indexesMax = 8

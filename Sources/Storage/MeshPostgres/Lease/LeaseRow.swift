@@ -3,7 +3,7 @@
 /// A store's row in `holdfast.store`, as the lease holder last wrote it.
 ///
 /// The holder finds the row by its physical address, which skips the old versions that an open
-/// snapshot keeps. The index serves if the row has moved, as after `VACUUM FULL`.
+/// snapshot keeps. If the row has moved, as after `VACUUM FULL`, it is found by its primary key.
 struct LeaseRow: Sendable {
     /// How far `feedLimit` runs ahead of the feed: two seconds, at 1024 positions per millisecond.
     private static let feedReserve: UInt64 = 2000 << 10

@@ -54,6 +54,7 @@ final class WALFrames {
         guard Self.isFrameStart(header), !pendingChecksums.contains(header) else {
             return file.rawRead(target, offset)
         }
+        // The previous 8-byte checksum ends the log's header, or precedes the previous page.
         let lead: Int = header == Self.headerByteCount ? 8 : 8 + PageChecksum.pageByteCount
         let count: Int = lead + Self.frameByteCount
         return withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { memory in

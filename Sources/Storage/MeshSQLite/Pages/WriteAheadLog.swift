@@ -6,6 +6,9 @@ internal import MeshStore
 ///
 /// A frame's checksum continues from the value stored in the previous frame, so each frame can be
 /// verified on its own. See "Database File Format", section 4, at sqlite.org.
+///
+/// The log's header has an 8-byte salt at offset 16 and an 8-byte checksum at 24. A frame's header
+/// has the page number at 0, the commit size at 4, the salt at 8 and the checksum at 16.
 struct WriteAheadLog {
     struct Frame {
         /// Position in the log, from 0.

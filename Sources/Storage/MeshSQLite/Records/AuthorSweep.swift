@@ -2,10 +2,11 @@
 
 internal import MeshSQL
 
-/// Deletes the rows of `author` that nothing refers to. Each reboot of any writer adds one.
+/// Deletes unused rows of the table `author`. An author is a server in one writer generation, and a
+/// reboot starts a new generation, so the table would otherwise grow forever.
 ///
-/// A reader finds the authors without a log, so that no write waits for the scan. The writer then
-/// checks each of them against every table.
+/// A read connection finds the authors without a log (no row in `root`), so that no write waits for
+/// the scan. The write connection then deletes each of them unless some table refers to it.
 struct AuthorSweep {
     /// Rounds of housekeeping between two scans: about an hour.
     private static let roundsPerScan = 3600

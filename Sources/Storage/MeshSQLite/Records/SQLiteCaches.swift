@@ -5,7 +5,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Maps scopes and authors to their row IDs and back, and caches log heads and undo usage.
+/// Maps scopes and authors to their row IDs and back. An author is a node and a writer generation
+/// (`life` in SQL). It also caches log heads by *family*, which is one node's logs in one scope.
 ///
 /// The writer's instance is valid until a rollback. A reader's lasts for one snapshot, except for
 /// `Names`, which its connection keeps.

@@ -61,7 +61,8 @@ extension DataDirectory {
     ///
     /// Creates no files and takes no locks, so it is safe beside a running server.
     package func checkDatabase() throws {
-        // A database that this process has open has passed, and probing it would drop its locks.
+        // Skip a database that this process has open. Its version was checked then, and closing a
+        // second descriptor of the file would release SQLite's POSIX locks.
         if !ChecksumVFS.isMonitoring(database) { try SchemaProbe.check(database) }
     }
 }

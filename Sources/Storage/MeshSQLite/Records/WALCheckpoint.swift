@@ -13,16 +13,17 @@ enum WALCheckpoint {
 
     /// Fails with `SQLITE_BUSY` if readers outlast the timeout.
     func run(on db: Database, timeoutMilliseconds: Int32 = 0) throws {
-        // This read moves a read mark to the latest commit, which readers may not do (see
-        // `WALIndex`). Reads that start afterwards do not hold up the copy.
+        // A checkpoint cannot pass the read mark (log position) that a reader uses, and read-only
+        // connections never advance a mark (see `WALIndex`). This read advances one to the latest
+        // commit, so that reads that start afterwards do not hold up the copy.
         let version: Int = try db.integer("PRAGMA user_version")
         switch self {
         case .copy: try db.checkpoint(.full, timeoutMilliseconds: timeoutMilliseconds)
         case .truncate: try db.checkpoint(.truncate, timeoutMilliseconds: timeoutMilliseconds)
         case .recycle:
             try db.checkpoint(.restart, timeoutMilliseconds: timeoutMilliseconds)
-            // The next commit syncs a new header, and until then a crash would replay the old
-            // frames. An empty commit retires them now, and spares a client that sync.
+            // Until the next commit syncs a new log header, a crash would replay the old frames.
+            // This empty commit invalidates them now, and spares a client's write that sync.
             try db.execute(sql: "PRAGMA user_version = \(version)")
         }
     }

@@ -10,6 +10,9 @@ internal import MeshTrust
 /// The lists name the records that retention removes, and the `PurgeLedger` is this server's local
 /// history of them. A central server lists the lost entries again itself. A site server writes a
 /// `PurgeClaim`, which asks the centre to do so.
+///
+/// Meanwhile a *barrier* makes this server refuse the purged records if a peer sends them again. A
+/// *misdated* entry is an expired log entry whose timestamp was in the future.
 struct ListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -42,6 +45,7 @@ struct ListRecovery {
     private func relist(_ ledger: inout PurgeLedger, in lists: ScopeLists, revokedCentres: Int)
         throws
     {
+        // A central server that was just revoked may have listed records that are not obsolete.
         let mayBeForged: Bool = ledger.note(revokedCentres: revokedCentres)
         let hasLostMisdated: Bool = !ledger.misdated.subtracting(lists.misdated).isEmpty
         guard mayBeForged || hasLostMisdated || !ledger.lost.isEmpty else { return }
@@ -74,7 +78,7 @@ struct ListRecovery {
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
-        // Claim this server's own records first, because others' claims may need its confirmation.
+        // Claim this server's own records first: the centre may accept only their author's claim.
         let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
         let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
         try writer.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])

@@ -22,7 +22,7 @@ struct PurgeSweep {
     let scan: ScopeScan
 
     /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
-    /// - Returns: False if a listed record was too young by this server's clock.
+    /// - Returns: False if a listed record stays live, as when it has not expired by this clock.
     func run(noting findings: inout PurgeLedger.Findings, onLiveValues: (DotSet) throws -> Void)
         throws
         -> Bool
@@ -78,8 +78,9 @@ struct PurgeSweep {
     }
 
     /// Restores the hidden rows that are no longer listed, because the list's author was revoked.
-    /// Values in `barrier` stay hidden.
+    /// Values in `barrier`, which this server still treats as purged, stay hidden.
     func restoreUnlisted(except barrier: DotSet) throws {
+        // A hidden row is stored as if a record of a placeholder author had superseded it.
         let hider = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
         var reads = ReadSet()
         reads.undo[hider] = 1...PurgeJob.placeholderSuccessor.sequence

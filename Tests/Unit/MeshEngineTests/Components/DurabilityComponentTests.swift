@@ -19,7 +19,7 @@ import Testing
     init() throws { f = try Fixture() }
 
     @Test(arguments: [false, true])
-    func `ask the centre directly, or else through the neighbours`(hasUplink: Bool) throws {
+    func `request the centre's ack directly, or else through a neighbour`(hasUplink: Bool) throws {
         let neighbour = f.link()
         let target = hasUplink ? f.link(site: "hq") : neighbour
         let message = try f.mesh.message(f.own)
@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `hand over only to a peer that stays`(peerDeparts: Bool) throws {
+    func `hand a leaving server's data only to a peer that stays`(peerDeparts: Bool) throws {
         var replicator = Replicator(limits: EngineLimits(), tuning: f.tuning)
         var departure = Departure()
         departure.handOver(

@@ -13,6 +13,10 @@ private let scope: Scope = RulesFixture.registers
 
 /// Feeds peers' messages to the rules of one transaction, without a store (see `RulesFixture`). A
 /// *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
+///
+/// The *frontier* is the sequence number up to which a log is known. A record's *context* lists the
+/// records that its writer had seen. `fixture.copy` is a clone of the node under test: it signs
+/// with the same key and in the same writer generation, so it writes to the same log.
 @Suite struct `The commit ingester` {
     @Test func `advances the frontier once for a run that arrives twice`() throws {
         var fixture = try RulesFixture()
@@ -67,7 +71,7 @@ private let scope: Scope = RulesFixture.registers
         #expect(try fixture.ingest(peer.fill([commit])).evidence == [successor])
     }
 
-    @Test func `ends a generation of which a peer holds more than its author`() throws {
+    @Test func `starts a new writer generation on receiving an own commit that it lacks`() throws {
         var fixture = try RulesFixture()
         try fixture.ingest(fixture.copy.message(scope, [try fixture.copy.record("a")]))
         #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
@@ -92,7 +96,7 @@ private let scope: Scope = RulesFixture.registers
 /// A log forks if its author signs two commits with the same sequence numbers.
 @Suite struct `The fork resolver` {
     @Test(arguments: [[0, 1], [1, 0]])
-    func `keeps the lower hash and holds the loser for its author`(order: [Int]) throws {
+    func `keeps the commit with the lower hash, and forwards the other`(order: [Int]) throws {
         var fixture = try RulesFixture()
         let branches = try fixture.fork(by: fixture.neighbour)
         try fixture.ingest(fixture.neighbour.run([branches[order[0]].commit]))
@@ -123,6 +127,8 @@ private let scope: Scope = RulesFixture.registers
     }
 }
 
+/// A *cell* is the record in which one server totals its increments of a counter. A server that
+/// relays a log omits superseded cells, so the receiver notes a gap for their author to fill.
 @Suite struct `The gap tracker` {
     @Test func `opens a gap for cells that a relay skipped, and the author closes it`() throws {
         var fixture = try RulesFixture()
@@ -141,8 +147,9 @@ private let scope: Scope = RulesFixture.registers
     }
 }
 
+/// When a revocation or a fork removes records, a follow-up restores what they had superseded.
 @Suite struct `The follow-ups of a transaction` {
-    @Test func `restore one range that covers all voided dots of a log`() throws {
+    @Test func `merge the removed ranges of a log into one range to undo`() throws {
         var fixture = try RulesFixture()
         let log = LogName(scope: scope, author: fixture.neighbour.author)
         fixture.followUps.restoreRecords(supersededBy: 7...9, of: log)

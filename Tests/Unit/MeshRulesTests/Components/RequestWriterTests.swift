@@ -10,8 +10,9 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
-/// Applies clients' requests within one transaction, without a store (see `RulesFixture`). All that
-/// `request` builds share one idempotency key, so a repeated one is a retry.
+/// Applies clients' requests within one transaction, without a store (see `RulesFixture`). The
+/// helper `request` always uses the same idempotency key, so a second request is a retry. It must
+/// get the first one's receipts, which identify the records that were written.
 @Suite struct `The request writer` {
     private func request(_ text: String) throws -> WriteRequest {
         WriteRequest(
@@ -28,6 +29,7 @@ private let scope: Scope = RulesFixture.registers
                     scope: RulesFixture.counters, writes: [Write(.increment(1), try RecordKey("a"))]
                 )
             ])
+        // The increment is refused as `unnamed`, because it has no idempotency key.
         #expect(throws: WriteRefusal.unnamed(try RecordKey("a"))) { try fixture.write(request) }
         #expect(fixture.work.takeChanges().isEmpty)
     }

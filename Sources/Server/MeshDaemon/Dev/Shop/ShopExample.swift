@@ -49,7 +49,7 @@ struct ShopExample {
         }
     }
 
-    /// Prefers the same port at every start, so that a link stays valid with `--data`.
+    /// Prefers the same port at every start, so that the printed URL stays valid with `--data`.
     private func controlPort() throws -> Int {
         let any = Listener(setting: "--example", host: "127.0.0.1", port: 0)
         return try ((try? any.on(port: nodes[0].http.port - 1).probe()) ?? any.probe()).port
