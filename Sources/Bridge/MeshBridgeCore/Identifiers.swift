@@ -29,6 +29,7 @@ package struct BridgeIdentity: Sendable {
 
     /// The origin tag on a source's writes. It differs between sites that share a configuration.
     package func origin(of source: String) -> String {
+        // An origin may have 63 characters: 46 of the name, a hyphen and 16 of the hash.
         String(source.prefix(46)) + "-" + Fingerprint.of([site, bridge, source]).prefix(16)
     }
 

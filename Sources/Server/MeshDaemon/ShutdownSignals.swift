@@ -28,7 +28,7 @@ package enum ShutdownSignals {
         for number in signals { signal(number) { _ in ShutdownSignals.handle() } }
         let (stream, continuation) = AsyncStream.makeStream(of: Void.self)
         try DetachedThread.start { [reader = ends[0]] in
-            // After a reload, every other thread has the signals blocked.
+            // A reload calls `exec` with the signals blocked, and every thread inherits that mask.
             mask(SIG_UNBLOCK, signals)
             var byte: UInt8 = 0
             while read(reader, &byte, 1) < 0, errno == EINTR {}

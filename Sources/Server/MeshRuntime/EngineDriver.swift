@@ -7,6 +7,9 @@ internal import MeshReplication
 internal import MeshStore
 
 /// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
+///
+/// *Rights* are the amount that a server may subtract from a bounded counter, and a *share* is all
+/// of one server's rights. A *fence* is a stored promise never to apply a client's request.
 package struct EngineDriver {
     package private(set) var engine: Engine
     private let writer: StoreWriter

@@ -6,7 +6,8 @@ package import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Stores a node's records and local state in PostgreSQL. `Standby` returns one that can be opened.
+/// Stores a node's records and local state in PostgreSQL. A lease lets only one process use the
+/// store, so a server gets its backend from `Standby`, which waits until the lease is free.
 package struct PostgresBackend: StorageBackend {
     private let settings: PostgresSettings
     private let expected: ObservedLease
@@ -77,8 +78,8 @@ package struct PostgresBackend: StorageBackend {
         let records = PostgresRecords(
             settings, identity: identity, cipher: request.cipher, replacing: expected)
         do {
-            // No start mark is passed, so every start begins a new writer generation. A file on
-            // this host cannot prove that a database on another still has the latest writes.
+            // Every start begins a new writer generation. Continuing the last one needs proof that
+            // no write was lost, and a local `StartMark` cannot prove that of a remote database.
             let store = try Store(
                 records: records, notes: PostgresNotes(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, cipher: request.cipher,

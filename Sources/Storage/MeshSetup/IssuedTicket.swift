@@ -7,11 +7,13 @@ package import MeshTrust
 /// An entry in the key directory's log of issued enrolment tickets.
 package struct IssuedTicket {
     package let serial: [UInt8]
+    /// The time of issue, which a ticket carries in the first six bytes of its serial.
     package let created: UInt64
     package let site: String
     package let node: String
 
-    /// The hash of the signed ticket. Unlike the serial, a thief of the enrol key cannot reuse it.
+    /// The hash of the signed ticket. Someone who steals the enrol key can sign another ticket with
+    /// the same serial, but not with the same hash.
     package let ticketHash: Digest?
 
     /// A short name for display, taken from the random end of the serial.

@@ -11,7 +11,7 @@ package protocol LeasedStore: Sendable {
     /// Counts the processes that wait to take over. Blocks on the database.
     func standbys() throws -> StandbyCount
 
-    /// The erasures that any holder has completed. Blocks on the database.
+    /// The erasures that any holder of the lease has completed. Blocks on the database.
     func erasureMarks() throws -> ErasureMarks
 
     /// Whether all expected standbys are running and have removed the erased data from their files.

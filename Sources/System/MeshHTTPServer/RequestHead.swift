@@ -4,7 +4,7 @@ internal import MeshBasics
 internal import NIOCore
 internal import NIOHTTP1
 
-/// A piece of a request, from either parser.
+/// A piece of a request, from NIO's HTTP parser or this module's own.
 enum RequestPart {
     case head(RequestHead)
     case body(ByteBuffer)
@@ -81,7 +81,7 @@ struct QueryString: Sendable {
     private(set) var text: String = ""
     /// The decoded parameters, without those that have a bad escape. Invalid UTF-8 is replaced.
     private(set) var parameters: [(name: String, value: String)] = []
-    /// The first parameter with either fault, as it was sent.
+    /// The first parameter with a bad escape or invalid UTF-8, as it was sent.
     private(set) var malformed: String?
 
     init() {}

@@ -43,7 +43,7 @@ final class TransferMonitor: ChannelDuplexHandler {
         case lingering
     }
 
-    /// Discarded bytes beyond this many earn no time, so an endless body ends.
+    /// Discarded bytes beyond this many do not count as progress, so an endless body times out.
     private static let discardedBytesMax = 64 << 20
     /// How long the kernel keeps trying to deliver the data of a closed socket without progress.
     private static let orphanTimeoutMilliseconds: SocketOptionValue = 60_000
@@ -74,7 +74,7 @@ final class TransferMonitor: ChannelDuplexHandler {
 
     /// Starts, continues or ends the wait for input.
     ///
-    /// - Parameter isPaused: the server is not reading, so the client keeps its credit of time.
+    /// - Parameter isPaused: the server is not reading, so the client's timeout is suspended.
     func expect(_ input: Input, isPaused: Bool = false) {
         isInputPaused = isPaused
         guard input != self.input else { return }

@@ -25,7 +25,7 @@ extension [Effect] {
 }
 
 /// A bounded counter's value is divided among servers as rights to decrement it, so that it cannot
-/// fall below its floor during a network partition. A server that lacks rights requests them from
+/// fall below zero during a network partition. A server that lacks rights requests them from
 /// another. The tests drive one engine, and `message` is a request for three units.
 @Suite struct `Rights to decrement a bounded counter` {
     private let mesh: TestMesh
@@ -45,7 +45,7 @@ extension [Effect] {
     private func harness() -> EngineHarness { EngineHarness(own.certificate, key: own.nodeKey) }
     private var requestBytes: [UInt8] { LinkMessage.rights(message.encoded).encoded }
 
-    @Test func `are given to a neighbour that may write there`() {
+    @Test func `are given to a neighbour that may write to the counter's scope`() {
         var harness = harness()
         let (id, _) = harness.link(neighbour.certificate, dialled: true)
         #expect(
@@ -98,13 +98,14 @@ extension [Effect] {
         #expect(ended.first?.holder == holders[1])
     }
 
-    @Test func `that both servers need are kept for a moment by the lower node`() {
+    @Test func `that both servers need are kept for a moment by the one with the lower ID`() {
         for (holder, rival) in [(own, neighbour), (neighbour, own)] {
             var harness = EngineHarness(holder.certificate, key: holder.nodeKey)
             let (id, _) = harness.link(rival.certificate, dialled: true)
             let name = CounterCell.Transfer.shortID(of: rival.certificate.node)
             _ = harness.step(
                 .seekRights(.init(number: 7, message, holders: [.init(shortID: name, amount: 5)])))
+            // Count the transfers at once and after 200 ms. Only the lower node ID delays.
             let counts: [Int] = [
                 harness.step(.message(id, requestBytes)).transfers.count,
                 harness.wait(0.2).transfers.count,
@@ -144,12 +145,14 @@ extension [Effect] {
             return harness.step(.message(id, LinkMessage.routedRights(request.encoded).encoded))
                 .transfers.count
         }
+        // Only the first receiver belongs to the requesting site. The third is an unknown node.
         #expect(counts == [1, 0, 0])
     }
 
     @Test func `stay released until their server has caught up, however long that takes`() throws {
         var harness = harness()
-        // An operator has released the neighbour's rights to the site while it was switched off.
+        // While the neighbour was switched off, an operator released its rights, which lets the
+        // site's other servers use them. The release must last until a sync round has finished.
         _ = harness.step(.rightsChanged(.released([neighbour.certificate.node])))
         let (id, _) = harness.link(neighbour.certificate, dialled: false)
         func ends(within seconds: Int) -> Bool {

@@ -20,8 +20,13 @@ extension Store {
     }
 }
 
-/// Each reboot begins a writer generation with a new log. Generations form chains, called lineages,
-/// of four in these tests. A signed summary of a full lineage lets servers drop its empty logs.
+/// Each reboot begins a writer generation with a new log. A generation *inherits* earlier ones,
+/// which means that its writes supersede theirs. Such a chain is a *lineage*, and is full at four
+/// generations in these tests. The generation that fills a lineage signs a *summary* of the earlier
+/// ones, so boot 8 summarises boots 1 to 4. Servers may drop summarised logs that are empty.
+///
+/// `till` is the rebooted server. A *dot* identifies a record by its log and sequence number. A
+/// *fork* is two commits with the same dot, of which the one with the higher hash loses.
 @Suite(.serialized) struct `A server that is rebooted often` {
     private let mesh: TestMesh
     private let centre: Store
@@ -47,6 +52,7 @@ extension Store {
         #expect(try await till.reconcile(with: centre) != nil)
     }
 
+    /// Boots the server once per day, and overwrites the key "tea" with the day's number.
     private func pass(days: Int) async throws {
         for day in 1...days { try await boot { try await $0.put(prices, "tea", "\(day)") } }
     }
@@ -124,6 +130,7 @@ extension Store {
         try await boot { try await $0.put(prices, "soup", "first day") }
         try await pass(days: 15)
         let late = try await join("late", kind)
+        // Of the 16 logs, the last four are not summarised, and the first still holds "soup".
         #expect(try [centre, late].map { try $0.comparedLogs() } == [5, 5])
         #expect(try late.values(prices, "tea") == ["15"])
         #expect(try late.values(prices, "soup") == ["first day"])
@@ -156,6 +163,7 @@ extension Store {
         try await pass(days: 8)
         let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
         try await boot { till in
+            // Overwriting 18 MB evicts the oldest superseded records, and empties logs 1 to 4.
             for _ in 0..<300 {
                 _ = try await till.writer.write(WriteRequest(scope: prices, writes: [large]))
             }
@@ -192,6 +200,7 @@ extension Store {
         #expect(try await thief.reconcile(with: centre) != nil)
         try await pass(days: 7)
         let late = try await join("late")
+        // These are the logs of boots 5 to 8, and the thief's log.
         #expect(try late.comparedLogs() == 5)
         try await revoke(thief.reader.author.node, cutoffs: [])
         #expect(try await late.reconcile(with: centre) != nil)
@@ -224,7 +233,7 @@ extension Store {
         #expect(cutoffs.map(\.cutoff.generation) == [generations[1]])
     }
 
-    @Test func `rewrites the loser of a fork although it no longer has that log`() async throws {
+    @Test func `rewrites a commit that lost a fork in a log that it no longer has`() async throws {
         var generation = WriterGeneration(0)
         try await boot { till in
             try await till.put(prices, "tea", "0")
@@ -269,7 +278,8 @@ extension Store {
         #expect(try await centre.receive(generations[2].message(prices, [last])).waitsFor != nil)
     }
 
-    /// Once a node has a forked summary, contexts may name its dots without proof.
+    /// Once a node has signed conflicting summaries, records may claim to supersede any of its
+    /// dots, even one that it has not written yet. The node's own later writes must stay valid.
     @Test func `never signs a future dot of its own log that an attacker has named`() async throws {
         let attacker = PeerWriter(mesh.identity("liar"))
         try await boot { till in

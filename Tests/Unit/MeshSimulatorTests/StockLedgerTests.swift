@@ -7,6 +7,9 @@ import Testing
 ///
 /// Disk 0 is the centre. Disk 1 is a shop's server, which starts each test having received two
 /// items (increment 1) and sold both (increments 2 and 3).
+///
+/// `observe` tells the checker which increments a disk holds. `check` takes the counter's final
+/// value and returns a violation or nil. An increment is *exempt* if a disk fault excuses it.
 @Suite("The stock ledger") struct StockLedgerTests {
     private var ledger: StockLedger = StockLedger()
 

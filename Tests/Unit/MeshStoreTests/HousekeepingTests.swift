@@ -10,7 +10,10 @@ import MeshTesting
 import Testing
 
 /// Tests the database's periodic upkeep (`maintain`), which vacuums free pages and deletes unused
-/// author rows, and the invalidation of read caches. `mesh.corrupt` runs SQL behind the store.
+/// author rows, and the invalidation of read caches.
+///
+/// `mesh.corrupt` runs SQL without the store's knowledge. `server.remove` corrupts and quarantines
+/// records by sequence number. The table `batch` holds commits.
 @Suite struct HousekeepingTests {
     private static let mebibyte = 1 << 20
 
@@ -32,6 +35,7 @@ import Testing
         let server = try await MenuServer()
         defer { server.store.close() }
         try await freePages(22, in: server)
+        // A busy server frees 4 MiB per call, and keeps about 16 MiB for its next writes.
         let before = try server.store.reader.diskBytes()
         try server.storage.maintain(isIdle: false)
         #expect(try (before - server.store.reader.diskBytes()) / Self.mebibyte == 4)
@@ -136,7 +140,7 @@ import Testing
         #expect(try CacheOnly.attempt { try store.text(server.scope, MenuServer.key(0)) } == nil)
     }
 
-    @Test func `an expired cursor evicts the cached pages that may carry it`() async throws {
+    @Test func `an expired cursor evicts cached list pages, which may contain it`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
         let (store, other) = (server.store, Scope("other@all")!)

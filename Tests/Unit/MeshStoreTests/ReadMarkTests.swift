@@ -19,6 +19,7 @@ import Testing
         let index = try FileHandle(
             forReadingFrom: URL(filePath: mesh.path(store.reader.identity) + "-shm"))
         func marks() throws -> [UInt32] {
+            // Read marks 1 to 4 are 32-bit words at offset 104. An unused mark has all bits set.
             try index.seek(toOffset: 104)
             let bytes = try #require(try index.read(upToCount: 16))
             return bytes.withUnsafeBytes { Array($0.bindMemory(to: UInt32.self)) }

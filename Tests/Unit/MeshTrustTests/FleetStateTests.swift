@@ -58,15 +58,16 @@ import Testing
         }
     }
 
-    @Test func `grant one group to one site, and never the right to govern`() {
+    @Test func `grant one group to one site, and never the centre's privileges`() {
         let state = FleetState([north(true, at: 1)])
         let shop = state.current(mesh.identity("a").certificate)
+        // The verbs are read, write and govern. Governing means writing what only the centre may.
         #expect(Verb.allCases.map { shop.allows($0, offers) } == [true, true, false])
         #expect(!shop.allows(.read, Scope(namespace: "offers", audience: .group("south"))))
         #expect(!state.current(mesh.identity("b", site: "s10").certificate).allows(.read, offers))
     }
 
-    @Test func `withdraw a ticket's group, but still admit what was written`() {
+    @Test func `remove a server from a group, but still accept its earlier writes`() {
         let grants = Grant.edge(site: "s1", groups: ["north"])
         let member = mesh.identity("a", grants: grants).certificate
         let plain = mesh.identity("b").certificate
@@ -99,6 +100,7 @@ import Testing
     }
 
     @Test func `hold 1 to 16 seeds of any length`() throws {
+        // A host of 249 bytes, a colon and five digits make the longest address, 255 bytes.
         let longest = (0..<17).map { String(repeating: "h", count: 249) + ":\(10_000 + $0)" }
         let full = seeds(Array(longest.dropLast()), at: 1)
         #expect(try FleetChange(decoding: full.encoded, root: mesh.root) == full)

@@ -76,6 +76,7 @@ struct AdmissionVectors {
     ]
 
     private let mesh: TestMesh
+    /// A shop's server (a cash register) at site s1, which writes most of the messages.
     private var till: PeerWriter
     private let centre: PeerWriter
     private let prices = Scope("prices@site/s1")!
@@ -157,12 +158,16 @@ struct AdmissionVectors {
             ("context-own", "refused bad_context", record(seen: [till.dot(1)])),
             ("context-unknown", "waits place", record(seen: [centre.dot(1)])),
             ("stamp-1970", "ok", till.record("tea", stamp: 0)),
+            // A timestamp has the milliseconds since 1970 above its low 16 bits.
             ("stamp-2100", "ok", till.record("tea", stamp: 4_102_444_800_000 << 16)),
         ] {
             try add(name, expect, till.message(prices, [record]))
         }
     }
 
+    /// Writes records that do or do not suit their namespace's merge kind. A `part` is a field name
+    /// (97 is "a"), and `seen` lists the records that a write supersedes. A cell is one server's
+    /// contribution to a counter; the cell in `counter-life` has the wrong writer generation.
     private func writeMerges() throws {
         func cell(_ generation: WriterGeneration) -> [UInt8] {
             var entry = CounterCell.Entry(generation: generation)

@@ -83,7 +83,7 @@ actor NATSSource: Source {
         streamCreated = stream.created
         let isMissing = try consumer.state() == nil
         if isMissing {
-            // A work queue holds only unread messages, and allows no other start.
+            // A work queue holds only unread messages, and a consumer must start at the first.
             try consumer.create(filter: subject, after: stream.removesConsumed ? 0 : position)
         }
         let state = try consumer.requireState()

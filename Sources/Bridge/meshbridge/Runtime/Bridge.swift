@@ -129,8 +129,8 @@ actor Bridge {
         } while (try? await Task.sleep(for: Self.pollInterval)) != nil
     }
 
-    /// Polls the control records of the bridge and all its connectors, which share a key prefix. A
-    /// new process repeats the last reload, which may be more recent than its settings.
+    /// Polls the control records of the bridge and its connectors, which share a key prefix. A new
+    /// process obeys the last reload request, which may have been made after it read its settings.
     private func fetchControls() async throws {
         let key = ConnectorKeys.reload(bridge: settings.name)
         let records = try await mesh.records(under: key)
@@ -143,6 +143,7 @@ actor Bridge {
         reloads.continuation.yield(Reload(request: request))
     }
 
+    /// Looks for connectors that are no longer configured, at the start and after each reload.
     private func reviewRemovals() async throws {
         let count: Int = reloadCount
         guard count != reviewedReloadCount else { return }

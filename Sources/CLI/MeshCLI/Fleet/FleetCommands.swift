@@ -38,6 +38,7 @@ struct Sites: AsyncParsableCommand {
             if let site {
                 view.sites.removeAll { $0.site != site }
                 guard let found = view.sites.first else {
+                    // Exit code 69 means "unavailable", and 4 means "not found".
                     if let gap = view.missing?.first { throw Failure(gap.message, code: 69) }
                     throw Failure(
                         "unknown site '\(site)'; list the sites with 'meshctl sites --all'", code: 4

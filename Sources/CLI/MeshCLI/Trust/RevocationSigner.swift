@@ -21,6 +21,7 @@ struct RevocationSigner {
     /// Converts the plan to cutoffs. Only their format can be checked; the values are trusted.
     func cutoffs(of plan: RevocationPlanView) throws -> [Revocation.Cutoff] {
         let cutoffs = try plan.logs.filter { $0.through > 0 }.map { log -> Revocation.Cutoff in
+            // `life` is the API's name for the writer generation.
             guard let scope = Scope(log.scope), let generation = UInt64(log.life, radix: 16) else {
                 throw Failure(
                     "the server's revocation plan has an invalid log: scope '\(log.scope)', writer generation '\(log.life)'"

@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// Finds the demands (data that this server awaits from the WAN) that have stopped progressing.
 struct StallDetector {
-    /// A saturated link excuses a demand for this long, in which 64 kbit/s carry two messages of
-    /// the largest size.
+    /// The longest time by which a busy WAN link extends a demand's timeout. It is enough to carry
+    /// two messages of the largest size at 64 kbit/s.
     private static let saturationMax: Duration = .seconds(300)
     private static let shortestMute: Duration = .seconds(300)
     private static let longestMute: Duration = .seconds(4 * 3600)

@@ -30,7 +30,7 @@ struct CredentialExchange {
     /// Has the peer's certificate stored, and sends the changes of the secret that it has missed.
     mutating func add(_ link: Link, _ out: inout Output) {
         states[link.id] = State()
-        // The peer may also send the certificate of another server that has used this one's ticket.
+        // Expect two: the peer's own, and that of any other server that used this server's ticket.
         states[link.id]?.certificates.expect(link.node, atMost: 2)
         receive(certificate: link.certificate.encoded, on: link.id, &out)
         for change in secretChanges where change.secret.epoch > link.peer.epoch {

@@ -27,11 +27,11 @@ package struct DialError: Error, Hashable, CustomStringConvertible {
         if case .handshake(let error) = stage { error } else { nil }
     }
 
-    /// Combines this failure of a name with the failure of its last working addresses. The result
-    /// has the stage of the more informative one.
+    /// Combines this failure to dial a host name with the failure to dial the IP addresses at which
+    /// that name last worked. The result has the stage of the more informative failure.
     ///
-    /// - Parameter isCentral: a central server can take over the name of another. On an edge
-    ///   server, a name that now leads to the server itself is blocked by a DNS filter.
+    /// - Parameter isCentral: whether this server is central, and may rightly own the name. On an
+    ///   edge server, a name that now leads to the server itself is blocked by a DNS filter.
     package func combined(
         withFallback fallback: DialError, at addresses: [Address], isCentral: Bool
     ) -> DialError {

@@ -8,7 +8,8 @@ enum MultiplexMessage {
     case fragment(slot: UInt8, isLast: Bool, Payload)
     /// The total of record, content and fragment bytes received on this link.
     case received(Int)
-    /// Hashes of blocks kept from interrupted messages, numbered in order of announcement.
+    /// Hashes of the blocks (pieces) that this end kept from interrupted messages. The peer can
+    /// then send a block's number, in order of announcement, instead of its bytes.
     case retained([UInt64])
 
     enum Payload {

@@ -27,7 +27,7 @@ package struct Presence: Hashable, Sendable {
             self.counter = counter
         }
 
-        /// The counter saturates, but only a presence that this node signed can raise it so far.
+        /// The counter stops at `.max`. Peers cannot force that, as only this node signs it.
         var next: Version {
             Version(
                 incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
@@ -36,7 +36,7 @@ package struct Presence: Hashable, Sendable {
         /// A version well ahead, for superseding a clone of this node. With a step of one, both
         /// could sign identical presences, and neither would notice the other.
         var skippingAhead: Version {
-            // Bounded: the sum is at most the largest counter.
+            // Bounded: `min` leaves room for the 64 that is added.
             Version(incarnation: incarnation, counter: min(counter, .max - 64) + 64)
         }
 

@@ -28,9 +28,10 @@ package struct Increment: Hashable, Sendable {
 
 /// One node's contribution to a replicated counter, whose value is the sum of all cells.
 ///
-/// Only the node itself writes its cell. The cell has an entry per writer generation, whose count
-/// of increments orders the states of that generation. It also lists the IDs of recent increments,
-/// so that a retry that two nodes applied counts once. See the article `CounterFormat`.
+/// Only the node itself writes its cell. The cell has an entry per writer generation (a "life" in
+/// error messages). Of two states of an entry, the one with more increments is newer. The cell also
+/// lists the IDs of recent increments, so that a retry that two nodes applied counts once. *Rights*
+/// are the amount that a node may subtract from a bounded counter. See the article `CounterFormat`.
 package struct CounterCell: Hashable, Sendable {
     /// Rights to decrement (see `CounterRights`) that a generation has given to another node.
     package struct Transfer: Hashable, Sendable {
@@ -278,7 +279,8 @@ extension CounterCell.Entry {
         }
         let otherUnlisted = other.count - UInt64(other.recent.count)
         for (number, increment) in zip((unlisted + 1)..., recent) where number > otherUnlisted {
-            // Bounded: the index lies in the other's list. Without a fork, the IDs match there.
+            // Bounded: `number` exceeds `otherUnlisted`, so the index is not negative.
+            // Both states have the same increment at that number, unless they have forked.
             if number <= other.count, other.recent[Int(number - otherUnlisted - 1)] == increment {
                 continue
             }

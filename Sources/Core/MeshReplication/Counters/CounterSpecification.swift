@@ -2,7 +2,8 @@
 
 internal import MeshCore
 
-/// The limits of a `CounterCell`, on which all servers must agree. See the article `CounterFormat`.
+/// The limits of a `CounterCell`, the record that holds one server's contribution to a counter. All
+/// servers must agree on them. See the article `CounterFormat`.
 package enum CounterSpecification {
     /// The greatest magnitude of an increment, a total or a value. JSON parsers represent it
     /// exactly.
@@ -13,7 +14,7 @@ package enum CounterSpecification {
     /// How many older increments a cell may list because another cell lists them too.
     package static let sharedMax = 64
 
-    /// The maximum number of rights transfers in a cell, over all its generations.
+    /// How many transfers of the right to subtract a cell may list, over all writer generations.
     package static let transfersMax = 1024
 
     /// The maximum encoded size of a listed increment.
@@ -22,7 +23,7 @@ package enum CounterSpecification {
 
 /// Local limits, which may differ between servers.
 package enum CounterTuning {
-    /// After this many generations, a server starts another cell. Each increment rewrites its whole
+    /// A server starts a new cell after this many writer generations. An increment rewrites a whole
     /// cell, so this bounds the cost of a write however often the server has restarted.
     package static let generationsMax = 64
 }

@@ -4,8 +4,9 @@ package import MeshCore
 
 /// Corrects a node's `CounterCell` after a client's retry made two nodes apply the same increment.
 ///
-/// The node with the lower ID keeps its copy and lists it in its cell. The other node writes a
-/// `Cancellation`.
+/// A cell is one node's contribution to a counter. It *lists* the IDs of recent increments, and
+/// readers count an ID only once, however many cells list it. Those lists are bounded, so the node
+/// with the higher ID must undo its copy with a `Cancellation`. The other node keeps its copy.
 package struct DuplicateIncrements: Sendable {
     /// An increment that this node applied and has not cancelled, and that `rival` applied too.
     package struct Duplicate: Sendable {
@@ -16,7 +17,7 @@ package struct DuplicateIncrements: Sendable {
 
         /// - Parameters:
         ///   - generation: The writer generation in which this node applied it.
-        ///   - witness: The state of `rival` that listed it.
+        ///   - witness: The state of `rival`'s cell that listed the increment.
         package init(
             _ increment: Increment, in generation: WriterGeneration, rival: NodeID,
             witness: Cancellation.Witness
@@ -45,7 +46,7 @@ package struct DuplicateIncrements: Sendable {
     ///   - duplicates: In the order in which they were found. An increment may have several rivals.
     ///   - author: This node in its current generation.
     ///   - cells: The live cells of the counter.
-    ///   - isComplete: See `CounterCell.incremented`.
+    ///   - isComplete: False if the database may lack newer cells, as after a restore.
     package init(
         _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Authored],
         isComplete: Bool
@@ -57,8 +58,8 @@ package struct DuplicateIncrements: Sendable {
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
         if lost.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(lost) }
-        // A restored database receives duplicates that were corrected long ago, so it skips those
-        // of earlier generations. If one is new, the rival cancels it on seeing this node's cell.
+        // A restored database receives duplicates that were corrected long ago, so skip those of
+        // earlier generations. The rival cancels any uncorrected one on seeing this node's cell.
         let unlisted = won.filter { duplicate in
             (isComplete || duplicate.generation == author.generation)
                 && !own.contains { $0.lists(duplicate.increment) }
@@ -70,8 +71,8 @@ package struct DuplicateIncrements: Sendable {
 
     private var own: [CounterCell] { cells.filter { $0.author.node == author.node }.map(\.cell) }
 
-    /// While both cells list an increment, every reader counts it once. Cancelling can wait until
-    /// it leaves this node's recent list, which keeps that list whole for detecting forks.
+    /// Whether this node and one with a lower ID both list the increment, so that it counts once.
+    /// Cancelling then waits, because it would shorten the recent list, which fork detection needs.
     private func isDeduplicatedByID(_ increment: Increment) -> Bool {
         own.contains { $0.entries.contains { $0.recent.contains(increment) } }
             && isListedByLowerNode(increment)
@@ -94,8 +95,8 @@ package struct DuplicateIncrements: Sendable {
     }
 
     private mutating func cancel(_ all: [Duplicate]) {
-        // A cell that is not rewritten goes on listing its increments. They count once as long as
-        // the rival lists them too.
+        // A `frozen` cell is one that the correction does not replace. It keeps listing its
+        // increments, so they are not cancelled. They count once while the rival lists them too.
         let next = incremented(by: correction(all, amount: 0))
         let frozen = own.filter { !next.includes($0) }
         for increment in isComplete ? [] : all.map(\.increment)
@@ -103,8 +104,8 @@ package struct DuplicateIncrements: Sendable {
             deferred.insert(increment)
         }
         let entries = own.flatMap(\.entries)
-        // The same holds for an increment that two generations of this node applied: one
-        // cancellation would unlist both copies.
+        // Also skip an increment that two generations of this node applied, because a single
+        // cancellation would remove both copies from the lists.
         let duplicates = all.filter { duplicate in
             !frozen.contains { $0.lists(duplicate.increment) }
                 && !entries.contains {

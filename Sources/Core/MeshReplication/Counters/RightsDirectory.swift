@@ -5,10 +5,12 @@ package import MeshTrust
 
 /// What one server knows about the servers that can hold rights to decrement bounded counters.
 ///
-/// A *sale* is a decrement that spends rights, and a *share* is all the rights of one server. If a
-/// server is gone, or an operator *releases* its share while it is unreachable, the share passes to
-/// the site's earliest enrolled server, the *heir*. Neither a new server nor a network partition
-/// changes which that is, so servers agree without coordination.
+/// *Rights* are the amount that a server may subtract from a counter on its own, and a *sale* is
+/// such a subtraction. A *share* is all the rights of one server. A *shop* is a non-central site.
+///
+/// If a server is gone, or an operator *releases* its share while it is unreachable, the share
+/// passes to the site's earliest enrolled server, the *heir*. Neither a new server nor a network
+/// partition changes who the heir is, so servers agree without coordination.
 package struct RightsDirectory: Sendable {
     package struct Server: Hashable, Sendable {
         package enum State: Hashable, Sendable {
@@ -46,13 +48,13 @@ package struct RightsDirectory: Sendable {
         case starting(Bool)
         /// This database may lack sales, because it is new, restored, rebuilt or a copy.
         case unconfirmed
-        /// The running process was restored from a snapshot, after which it may have sold.
+        /// The running process was restored from a snapshot, and lacks any sales made since then.
         case restored
         /// The database has caught up in these scopes; nil stands for all.
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
         case firstStart
-        /// This server has the last sales of these former neighbours.
+        /// The last sales of these former neighbours have arrived, so their rights can be used.
         case inherited(Set<NodeID>)
         /// The shares of this site that have ever been handed over, by owner.
         case custody([NodeID: ShareCustody])
@@ -140,10 +142,10 @@ package struct RightsDirectory: Sendable {
     package var mayLackSales: Bool { isCatchingUp || isAwaitingLastSales }
     package var isNewcomer: Bool { isFirstStart && predecessors.isEmpty }
 
-    /// Whether a scope may show rights that were spent. `succession` then withholds them all.
+    /// Whether a scope may lack sales, and so overstate rights. This server then uses none in it.
     package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }
 
-    /// Whether this server must neither spend nor give rights, since another may have claimed them.
+    /// Whether this server must neither use nor give rights, since another may have claimed them.
     package var isSuspended: Bool {
         isStarting || released.contains(own) || !mayUse(custody(of: own))
     }
@@ -184,7 +186,7 @@ package struct RightsDirectory: Sendable {
         for name in concerned {
             for server in servers(of: name) where server.state == .former {
                 if awaited.contains(server.node) { continue }
-                // A split leaves the old partition without servers.
+                // A shard of the centre has no servers after a split, so use the scope's new shard.
                 let fallback: String? = server.isCentral ? partition : nil
                 succession.successors[server.shortID] = oldest(of: name) ?? fallback.flatMap(oldest)
             }

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Says who takes over an absent server's rights to decrement the bounded counters of one scope.
+/// Says who takes over an absent server's rights in one scope. Rights are the amount that a server
+/// may subtract from a bounded counter without asking the others.
 ///
 /// `RightsDirectory` derives it. Servers are identified by `CounterCell.Transfer.shortID`.
 package struct RightsSuccession: Hashable, Sendable {
-    /// The successor of each server that was replaced or revoked, or has left.
+    /// The permanent successor of each server that was replaced or revoked, or has left.
     var successors: [UInt64: UInt64] = [:]
     /// The temporary stand-in for each server that is stopped, or that an operator declared absent.
     var heirs: [UInt64: UInt64] = [:]
-    /// This server's ID while it must not spend, because an heir may have claimed its rights.
+    /// This server's ID while it must not use its rights, because a stand-in may have claimed them.
     var suspended: UInt64?
     /// Whether negative balances are deducted from other servers' rights. That is safe only for a
     /// site's own counters, where all servers know the same successors.
@@ -20,7 +21,7 @@ package struct RightsSuccession: Hashable, Sendable {
     /// The number of servers whose rights another server uses.
     package var count: Int { successors.count + heirs.count }
 
-    /// The same succession, but with every share at its owner.
+    /// The same succession, but without the temporary stand-ins.
     package var withoutHeirs: RightsSuccession {
         var succession: RightsSuccession = self
         succession.heirs = [:]

@@ -2,12 +2,12 @@
 
 package import MeshCore
 
-/// Records who may use a server's share, which is its rights to decrement all bounded counters.
+/// Records who may use a server's *share*: the amounts that it may subtract from bounded counters.
 ///
 /// A server that stops lends its share to a neighbour. Only the current holder writes the record
 /// with the next `serial`, so a share never has two users. See the article `CounterFormat`.
 package struct ShareCustody: Hashable, Sendable {
-    /// For each counter scope and each server of the site, the sum of its logs' frontiers.
+    /// How many records of each of the site's servers have arrived without a gap, by counter scope.
     package typealias Progress = [Scope: [NodeID: UInt64]]
 
     private static let serialMax: UInt64 = 1 << 62
@@ -28,7 +28,8 @@ package struct ShareCustody: Hashable, Sendable {
         self.holder = holder
     }
 
-    /// A holder accepts a share by giving it to itself. Until then, nobody uses it.
+    /// A handover takes two records: A gives the share to B, and B accepts by giving it to itself.
+    /// In between, nobody uses the share.
     package var isAccepted: Bool { giver == holder }
 
     package var isWithOwner: Bool { isAccepted && holder == owner }
@@ -79,8 +80,8 @@ package struct ShareMove: Hashable, Sendable {
         case unconditional
         case caughtUp
         /// Like `caughtUp`, but the giver's logs must end exactly where it said. If it wrote more
-        /// and then went offline, relays may have dropped counter records whose successors are
-        /// missing.
+        /// and then went offline, relays may have dropped counter records as superseded, while the
+        /// newer records that replace them have not arrived.
         case caughtUpExactly
     }
 
@@ -88,7 +89,8 @@ package struct ShareMove: Hashable, Sendable {
     package let next: ShareCustody
     package var condition: Condition = .unconditional
 
-    /// - Parameter members: the site's present servers. A revocation may cut the others' logs.
+    /// - Parameter members: the site's present servers. The logs of former servers are ignored,
+    ///   because a revocation may have shortened them.
     package func isAllowed(at progress: ShareCustody.Progress, members: Set<NodeID>) -> Bool {
         if condition == .unconditional { return true }
         return previous.progress.allSatisfy { scope, sums in

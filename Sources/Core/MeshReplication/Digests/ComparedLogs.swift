@@ -5,10 +5,11 @@ internal import MeshCrypto
 
 /// Maintains the trie that anti-entropy compares for one scope, leaving out spent logs.
 ///
-/// A log is *spent* if it has no live records and a lineage summary (see `NodeGenerations`) lists
-/// it to its end. Omitting it keeps servers that have deleted it in sync with those that have not.
-/// It is compared again if one of its records becomes live again, or if a revocation removes the
-/// summary. See the article `Lineages`.
+/// A node starts new logs at each reboot. From time to time it signs a *summary*, which lists a
+/// chain of its earlier logs (a *lineage*) with the last sequence number of each. A log is *spent*
+/// if it has no live records and a summary covers all of it. Servers may delete spent logs, and
+/// must still agree with those that have not. A log is compared again if one of its records becomes
+/// live again, or if a revocation removes the summary. See the article `Lineages`.
 package struct ComparedLogs: Sendable {
     package private(set) var trie: AuthorTrie
     private var spent: [Author: LogState] = [:]
@@ -50,7 +51,7 @@ package struct ComparedLogs: Sendable {
 
     /// Counts a scope's known sequence numbers. Deleting spent logs does not change the result.
     ///
-    /// - Parameter ends: The last dot of each stored log.
+    /// - Parameter ends: The author and last sequence number of each stored log.
     /// - Returns: The count, saturated at `UInt64.max` because peers control the operands.
     package static func knownCount(ends: [Dot], summaries: [CommitHeader]) -> UInt64 {
         let all =

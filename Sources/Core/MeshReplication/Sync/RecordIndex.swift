@@ -27,11 +27,13 @@ extension RecordIndex {
 }
 
 /// Describes records that this server should read from its store and send to a peer.
+///
+/// A log *forks* if its author signs two commits for one sequence number. The lower hash wins.
 package enum StreamRequest: Hashable, Sendable {
     /// The live records of a log after a sequence number.
     case tail(Scope, Author, after: UInt64)
-    /// Like `tail`, with the superseded records that carry idempotency keys. It is for a neighbour,
-    /// which is a server with the same clients.
+    /// Like `tail`, with the superseded records that carry idempotency keys. A neighbour (a server
+    /// with the same clients) needs those to recognise a write that a client retries there.
     case history(Scope, Author, after: UInt64)
     /// Like `history`, for a range that a neighbour requests again because a relay omitted part.
     case backfill(Scope, Author, after: UInt64, through: UInt64)
@@ -45,7 +47,7 @@ package enum StreamRequest: Hashable, Sendable {
     /// The peer's own commits that lost a fork. `after` is a paging cursor, which starts at 0.
     case losers(of: NodeID, after: UInt64 = 0)
 
-    /// The request as it is served to a server with the same clients.
+    /// The request as it is served to a neighbour.
     package var forNeighbour: StreamRequest {
         guard case .tail(let scope, let author, let after) = self else { return self }
         return .history(scope, author, after: after)

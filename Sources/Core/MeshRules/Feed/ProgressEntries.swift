@@ -67,18 +67,19 @@ struct ScopeMarker: Hashable, Sendable {
 
     struct Flags: OptionSet, Hashable {
         let rawValue: UInt64
-        /// The consumer has received states of keys, and not only log entries.
+        /// The consumer has received states (the merged values of keys), and not only log entries.
         static let hasStates = Flags(rawValue: 1)
         /// The consumer has received everything up to the cursor.
         static let isAttached = Flags(rawValue: 2)
-        /// The consumer's states may be newer than its frontiers say.
+        /// The consumer's states may be newer than its `LogProgress` entries say.
         static let isInexact = Flags(rawValue: 4)
-        /// The consumer needs a reset, or has not received the end of one.
+        /// The consumer needs the whole scope again (a reset), or is still receiving it.
         static let isResetting = Flags(rawValue: 8)
     }
 
     /// Identifies the keys that the consumer receives; the progress says nothing about others.
     var filter: UInt64
+    /// A counter in the event ids of states. It is unrelated to writer generations.
     var generation: UInt64 = 0
     var flags: Flags = []
 

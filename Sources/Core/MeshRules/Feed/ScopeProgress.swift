@@ -8,19 +8,20 @@ package import MeshTrust
 /// log, so it is valid at every server, whereas a cursor is a position in one server's feed.
 ///
 /// A *state* is the merged value of a key, as opposed to a log entry. A *reset* sends the whole
-/// scope again. The article `FeedProgress` explains the rules.
+/// scope again. A log's *frontier* is the sequence number up to which there is no gap. The article
+/// `FeedProgress` explains the rules.
 package struct ScopeProgress: Sendable {
     /// Whether this server can use the consumer's cursor.
     package enum Cursor: Sendable {
         /// The feed continues from it.
         case valid
-        /// It is from this server, but its row is gone. Only the logs show whether the row was
-        /// purged or lost in a rollback.
+        /// The cursor is from this server, but the row that it points to is gone. Only the logs
+        /// show whether the row was purged or lost in a rollback.
         case unverified
         /// It is missing or from another server.
         case unusable
-        /// It is from this server, whose feed a repair has restarted since, or it lies before
-        /// deletions that the feed has forgotten.
+        /// The cursor is from this server, but a repair has since restarted the feed, or the feed
+        /// has forgotten deletions that came after the cursor.
         case invalidated
     }
 
@@ -161,10 +162,10 @@ package struct ScopeProgress: Sendable {
     /// Finds the logs in which this server lags behind the consumer.
     ///
     /// - Parameters:
-    ///   - summarised: How far lineage summaries cover each log. If such a log has no head, it has
-    ///     no live records.
+    ///   - summarised: The end of each old log, as its author has declared in a lineage summary. If
+    ///     such a log is not in `heads`, it has no live records.
     ///   - commit: The id of the commit that holds a record; nil if it is no longer stored.
-    /// - Returns: False if the consumer has read another history of a log.
+    /// - Returns: False if the consumer has read another branch of a forked log.
     package mutating func compare(
         with heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64],
         commit: (LogName, UInt64) throws -> Digest?
@@ -217,7 +218,7 @@ package struct ScopeProgress: Sendable {
     package mutating func advance(_ author: Author, to sequence: UInt64) {
         let tag = LogTag(author)
         var progress = logs[tag] ?? LogProgress()
-        // A frontier from another server stays until its commit could be compared.
+        // While this server lags, keep the frontier: `compare` has yet to check it for a fork.
         guard sequence > progress.through, !lagging.contains(tag) else { return }
         if hasStates { marker.flags.insert(.isInexact) }
         skip(author, through: sequence)

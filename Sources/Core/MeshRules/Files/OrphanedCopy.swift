@@ -27,8 +27,8 @@ package struct OrphanedCopy: Sendable {
     }
 
     /// - Parameters:
-    ///   - age: For how long this server has seen it without a head, on a monotonic clock.
-    ///   - hasSynced: Whether this server has had everything that its peers hold since then.
+    ///   - age: For how long this server has seen the copy without a head, on a monotonic clock.
+    ///   - hasSynced: Whether this server has caught up with its peers within that time.
     package func isDue(age: Duration, grace: Duration, hasSynced: Bool) -> Bool {
         switch writer {
         case .thisGeneration: age >= grace

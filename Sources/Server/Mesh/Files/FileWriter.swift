@@ -49,16 +49,17 @@ package struct FileWriter: Sendable {
         let head = FileHead(size: spool.size, type: type, hash: spool.hash, request: request)
         let write: PreparedWrite = try records.prepare(put.storing(head), options, as: access)
 
-        // Uploads to one key of a log namespace take turns: a loser's chunks could not be deleted.
+        // A log namespace is append-only, so a refused upload's chunks could not be deleted.
+        // Uploads to the same key therefore take turns.
         if isLog { try await uploads.lock(name) }
         defer { if isLog { uploads.unlock(name) } }
-        // Skip the chunks if the write was already applied, or if a log will refuse its used key.
+        // Skip the chunks if the write was already applied, or if its append-only key is taken.
         guard try await records.wouldApply(write),
             try !isLog || store.get(name.key, in: name.scope) == nil
         else { return try await records.submit(write) }
 
-        // An acknowledgement of the head covers the chunks only if all are in one log. If a pause
-        // or a repair starts a new writer generation, and so a new log, they are written again.
+        // Acknowledging the head covers the chunks only if one writer generation wrote them all. If
+        // a process pause or a repair starts a new generation, the chunks are written again.
         for _ in 0..<Self.attemptsMax {
             let upload = CopyWriter(of: head, at: name, in: writer)
             uploads.begin(upload.copy)

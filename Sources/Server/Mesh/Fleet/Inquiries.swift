@@ -8,9 +8,10 @@ internal import MeshTrust
 
 /// Diagnostic requests to servers of other sites and their responses, carried as records.
 struct Inquiries {
-    /// The most requests that `pending` reads. Answered ones count: each sender keeps its key.
+    /// The most requests that `pending` reads, including answered ones, whose records remain.
     private static let readMax: Int = 256
-    /// A request to release counter rights expires at this age, which exceeds normal clock skew.
+    /// A request to release an unreachable server's rights (its part of each bounded counter)
+    /// expires at this age, which exceeds normal clock skew.
     private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
     private let writer: StoreWriter

@@ -23,7 +23,8 @@ package struct TLSDirectory: Sendable {
         return TLSRecords(writer: writer, site: site ?? store.site)
     }
 
-    /// The certificates of current members, without renewals. Reads the database.
+    /// One page of the certificates that current members have published. Reads the database, but
+    /// not the renewals that were issued for those certificates.
     package func page(after: String?, limit: Int) async throws -> TLSCertificatesView {
         guard store.fleet.certificate.ticket.isCentral else {
             throw Problem(.forbidden, "only a central server knows every site; run this there")

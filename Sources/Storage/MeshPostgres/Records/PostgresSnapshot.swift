@@ -9,8 +9,10 @@ internal import MeshTrust
 
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
-/// A record is live while `gone` and `share` are NULL, and `arrival` is its change feed position. A
-/// summary is a log without records that lists the ends of a node's earlier logs.
+/// The columns `gone` and `share` are NULL until a record is superseded, and `arrival` is its
+/// change feed position. A *summary* is a log without records that lists the ends of a node's
+/// earlier logs. A log *forks* if its author signs two commits for one sequence number. Their
+/// headers are the *evidence*, and the commit that is set aside is the *loser*.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs

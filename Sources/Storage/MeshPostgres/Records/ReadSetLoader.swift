@@ -6,7 +6,9 @@ internal import MeshRules
 
 /// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips.
 ///
-/// To support another kind of read, add its query and its destination to `queueIndependent`.
+/// `ReadSet` documents each kind of read. To support another, add it to `queueIndependent`. A
+/// *family* is one node's logs in one scope, and a *loser* is a commit that lost a fork. An *undo
+/// share* is a quota for superseded records, so a live record has no `share`.
 struct ReadSetLoader {
     private typealias Step = (inout ReadResults) throws -> Void
 

@@ -41,6 +41,9 @@ package struct TableImport {
         }
     }
 
+    /// The table `batch` holds commits, and `beginning` each log's first header. `hole` (`damage`
+    /// in SQLite) lists missing records. A record's `arrival` is its change feed position, and its
+    /// `gone` is set once it is superseded.
     private func add(_ row: Cells, of table: String) throws {
         switch table {
         case "certificate":

@@ -27,9 +27,9 @@ struct CheckpointSchedule {
     private var isShrinkPending: Bool = false
     private var lastFrameCount: Int = 0
 
-    /// Returns the checkpoint that is due, if any. One that fails is returned again.
+    /// Returns the checkpoint that is due, if any. A failed checkpoint remains due.
     mutating func next(after round: Round) -> WALCheckpoint? {
-        // A recycled log begins with one frame that changes nothing.
+        // Recycling restarts the log in the same disk blocks, with one frame that changes nothing.
         let hasCommits: Bool = round.frameCount > 1
         let hasRestarted: Bool =
             round.frameCount < exchange(&lastFrameCount, with: round.frameCount)

@@ -5,7 +5,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Lookups and scans by key. `gone IS NULL` selects the records that are not superseded.
+/// Lookups and scans by key. `gone IS NULL` selects the records that are not superseded, and
+/// `arrival` is a record's change feed position. A *run* is a stored range of deleted keys.
 extension SQLiteSnapshot {
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }

@@ -70,8 +70,9 @@ final class RecoveryJournal: RecoveryStatus {
         }
     }
 
-    /// Stops counting a gap as lost if a peer had received it and now agrees on the scope. The gap
-    /// then held only superseded records, which peers do not resend.
+    /// A gap is a range of this server's log (of the writer generation `life`) without records.
+    /// This stops counting a gap as lost if a peer had received that range and now agrees on the
+    /// scope. The range then held only superseded records, which peers do not resend.
     func noteAgreement(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
         try updateGaps(in: isEqual) { $0.dropReplicated() }

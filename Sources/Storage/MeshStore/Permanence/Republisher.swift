@@ -9,7 +9,9 @@ internal import Synchronization
 /// Rewrites the permanent records that the logs have lost, and copies them to other sites.
 ///
 /// Such records, like erasures and policies, must stay in force even if their log is revoked or
-/// rolled back. `RecordPlacement` decides where each one belongs.
+/// rolled back. `RecordPlacement` decides where each one belongs. A *copy* carries such a record in
+/// another scope. An entry's `arrival` is nil if this server has seen only a copy. The copy of a
+/// token revocation needs the signature of a central server, its *endorser*.
 package final class Republisher: Sendable {
     /// The writes of one pass, each with the scope of its permanent record.
     private struct Pass {
@@ -22,7 +24,7 @@ package final class Republisher: Sendable {
 
     /// This changes whenever an input of the placement does.
     private struct PlacementVersion: Equatable {
-        /// Every revocation and every new period raises the permanent set's generation.
+        /// Every revocation and every hourly full check raises the permanent set's generation.
         let generation: Int
         let certificates: Int
         let fleetChanges: Int
@@ -128,7 +130,7 @@ package final class Republisher: Sendable {
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {
         // Fleet changes need no copies, so there is nothing to do while the logs hold them all.
-        // The set includes every stored one, so counts suffice. The scrubber finds corrupt rows.
+        // The set has every stored change, so equal counts prove that. Scrubbing finds corruption.
         if scope == FleetChange.scope,
             store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleet.storedCount
         {
@@ -137,7 +139,7 @@ package final class Republisher: Sendable {
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missing.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
-        // While peers resend the scope, check only records known from a copy. Peers lack those.
+        // While peers resend the scope, check only what they cannot resend: records seen as copies.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.arrival == nil }
         let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(entries)

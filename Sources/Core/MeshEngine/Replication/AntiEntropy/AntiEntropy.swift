@@ -16,8 +16,8 @@ internal import MeshTrust
 /// 3. Once the initiator has stored what it received, it begins another round if this one moved
 ///    anything. Otherwise it waits for the next interval.
 ///
-/// Equal summaries prove that both ends are in sync. A summary covers one window of scopes, so
-/// with many scopes the proof takes several rounds in a row.
+/// A summary is a hash, so equal summaries prove that both ends are in sync. It covers a limited
+/// number of scopes (a *window*), so with many scopes the proof takes several rounds in a row.
 struct AntiEntropy {
     /// What the caller has to do next on a link.
     enum Action: Equatable {
@@ -43,7 +43,8 @@ struct AntiEntropy {
         var coverage: Coverage = Coverage()
         var descentPauses: DescentPauses = DescentPauses()
         var pushed: PushedRuns = PushedRuns()
-        /// Whether the round in progress began too early to prove anything for a handover.
+        /// Whether the round began before this server started to leave, and may miss its last
+        /// write.
         var isRoundStale: Bool = false
         var hasBegunRound: Bool = false
 
@@ -302,6 +303,7 @@ struct AntiEntropy {
         streams.map { states[id]?.pushed.trim($0) ?? $0 }
     }
 
+    /// Skips the level-by-level comparison of a scope's Merkle trees for a while.
     mutating func pauseDescent(into scope: Scope, on id: LinkID, now: Instant) {
         states[id]?.descentPauses.pause(scope, now: now)
     }

@@ -32,6 +32,7 @@ enum RecordSchemas {
                 "written_ms": .count(
                     "The time of the write by that server's clock, in milliseconds since 1970."),
                 "siblings": .count("The number of other concurrent versions of the key."),
+                // True for a log entry that shares its key with another entry.
                 "twin": ["type": "boolean"],
                 "field": .text(
                     "The field that this version belongs to, if a field has concurrent versions."),
