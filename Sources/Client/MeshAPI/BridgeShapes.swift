@@ -21,9 +21,9 @@ package struct ConnectorKeys: Sendable {
     package var status: String { Self.statusPrefix + path }
     /// Holds the `ConnectorStatus` of a second process with the same bridge name.
     package var secondaryStatus: String { status + "/secondary" }
-    /// Prefix of the gap and of operators' requests.
+    /// The prefix of the key `gap` and of the keys of operators' requests.
     package var controls: String { "\(Self.controlPrefix)\(path)/" }
-    /// Holds a `ConnectorGap`.
+    /// Holds a `ConnectorGap`, which describes the events or messages that the connector has lost.
     package var gap: String { controls + "gap" }
     package var progress: String { "progress/\(path)/" }
     /// Followed by an id, holds a `DeadLetter`.

@@ -137,7 +137,7 @@ extension RecordView {
             writer.member("field", field)
             writer.member("id", id)
             writer.member("key", key)
-            writer.member("life", life)
+            writer.member("life", life)  // The author's writer generation.
             writer.member("merge", merge)
             if let numbers { writer.array("numbers", numbers) { $1.write(to: &$0) } }
             writer.member("origin", origin)
@@ -146,7 +146,7 @@ extension RecordView {
             writer.member("sequence", sequence)
             writer.member("siblings", siblings)
             writer.member("text", text)
-            writer.member("twin", twin)
+            writer.member("twin", twin)  // Whether another log entry has the same key.
             if isJSON { writer.member("value", json: text) }
             writer.member("written_ms", writtenMs)
         }

@@ -13,7 +13,7 @@ public struct PartitionsView: Codable, Sendable {
     /// The members that are not known to support partitions; empty once there are partitions.
     public var outdated: [Outdated]
 
-    /// A server that prevents the first split.
+    /// A server whose version may not support partitions, so that the centre cannot be split yet.
     public struct Outdated: Codable, Sendable {
         /// `SITE/NAME`.
         public var server: String
@@ -38,7 +38,7 @@ public struct PartitionsView: Codable, Sendable {
     }
 }
 
-/// The central servers of one site.
+/// One partition: a site of central servers that serves a hash range of the other sites.
 public struct PartitionView: Codable, Sendable {
     /// The site's name.
     public var partition: String

@@ -13,10 +13,10 @@ package struct BackupStatus: Hashable, Sendable {
     /// - Parameters:
     ///   - completed: when the last backup was completed.
     ///   - expectedSince: when the server first ran with a limit.
-    ///   - limit: the configured maximum age; 0 expects no backups. Without one, only a central
+    ///   - limit: the configured maximum age; 0 expects no backups. If it is nil, only a central
     ///     server that has had a backup expects another.
     ///   - isCentral: whether the server belongs to the centre.
-    ///   - now: the corrected time.
+    ///   - now: the current time.
     package init(
         completed: UInt64?, expectedSince: UInt64?, limit: UInt64?, isCentral: Bool, now: UInt64
     ) {

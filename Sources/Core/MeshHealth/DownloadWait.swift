@@ -14,7 +14,7 @@ package struct DownloadWait: Codable, Equatable, Sendable {
     private let active: String?
     private let since: UInt64
 
-    /// Continues the last wait, unless the download runs within the hours or has ended.
+    /// Starts or continues a wait; nil if the download has ended or is running within its window.
     ///
     /// - Parameter now: seconds since 1970.
     package static func next(

@@ -17,7 +17,7 @@ struct LocalRules: Sendable {
     var health: ServerHealth {
         let faults = faults
         let canProgress: Bool = !faults.contains { $0.code.stopsWrites }
-        // A server that stores no records does not learn of a newer release.
+        // Releases arrive as records, so a server that cannot write does not learn of newer ones.
         let channels: [ChannelHealth] = facts.content.channels(
             of: facts.own.id, canProgress: canProgress, upFor: nil, now: facts.now
         ).map { facts.content.overdue.contains($0.channel) ? $0.overdue : $0 }.map {
@@ -104,7 +104,8 @@ struct LocalRules: Sendable {
             .map { shared.issue(for: $0, of: status) }
     }
 
-    /// Reports unusable counter rights, and a long failure of `/readyz` that no fault explains.
+    /// Reports when part of a bounded counter is reserved for an unreachable server ("stranded"),
+    /// and when `/readyz` has failed for a long time although no fault explains it.
     private var waits: [HealthIssue] {
         var issues: [HealthIssue] =
             facts.hasStrandedRights ? [HealthIssue(.stockStranded, name)] : []

@@ -40,6 +40,6 @@ struct AppEndpoints: Sendable {
         OwnAddresses(configuration: configuration, shared: mesh.siteAddress)
     }
 
-    /// Listing the site's virtual address makes this server a candidate for holding it.
+    /// A site may have a virtual IP address. By listing it, this server offers to take it over.
     private var urls: [String] { own.urls + (mesh.siteAddress.map { [own.url(of: $0)] } ?? []) }
 }

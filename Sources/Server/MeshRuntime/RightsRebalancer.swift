@@ -7,11 +7,12 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Evens out the rights to decrement bounded counters among the servers of a site.
+/// Evens out *rights* among the servers of a site. A server's rights are the amount that it may
+/// subtract from a bounded counter without coordination.
 ///
-/// Rights are normally spread when stock is added. That misses a server that was down or not yet
-/// enrolled, and earlier releases did not spread them. So after a server has appeared, this scans
-/// its site's counters in the background, one page at a time.
+/// An increment normally spreads its new rights. That misses a server that was down or not yet
+/// enrolled, and earlier releases did not spread them. So after a server has appeared, this class
+/// scans the counters of that server's site in the background, one page at a time.
 final class RightsRebalancer: Sendable {
     private struct Scan {
         let scope: Scope
@@ -50,7 +51,7 @@ final class RightsRebalancer: Sendable {
                 // The centre gives rights to offline servers too, so it rescans only for new ones.
                 state.seen[site] = site == own.ticket.site ? alive : seen.union(alive)
             case .partitions where own.ticket.isCentral:
-                // This server may have inherited the rights of another central server.
+                // This server may have taken over the rights of another central server.
                 for (site, seen) in state.seen where seen.count > 1 { state.due[site] = due }
             default: break
             }
@@ -75,7 +76,7 @@ final class RightsRebalancer: Sendable {
         }
     }
 
-    /// Queues the due sites' scans ahead of older ones, so a new site never waits for the fleet's.
+    /// Queues the due sites' scans first, so that a new site does not wait for a scan of all sites.
     private func planScans(now: Instant) throws {
         let due: [String: Instant] = state.withLock { $0.due.filter { $0.value <= now } }
         if due.isEmpty { return }
@@ -100,7 +101,7 @@ final class RightsRebalancer: Sendable {
         guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
             !directory.isAwaitingLastSales, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }
-        // Move an incomplete scope to the back, because it may show rights that were spent.
+        // Postpone a scope that may lack records, because it could show rights that are used up.
         guard !store.accessScopes.missing.mayAffect(scan.scope),
             !directory.isCatchingUp(on: scan.scope)
         else {

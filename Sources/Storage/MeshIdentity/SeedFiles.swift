@@ -14,7 +14,8 @@ package struct SeedFiles {
         candidatesPath = directory.path + "/seeds.next"
     }
 
-    /// Newly announced seeds. They replace the proven ones once one of them has reached the centre.
+    /// Newly announced seeds. They replace the proven (current) seeds once this server has reached
+    /// the centre at one of the new addresses.
     package var candidates: [Address] { read(candidatesPath) }
 
     /// Replaces the files that differ. A crash between the two loses no address.

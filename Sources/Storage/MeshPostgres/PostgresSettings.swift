@@ -18,7 +18,7 @@ package struct PostgresSettings: Sendable {
     /// Distinguishes the stores that share a database.
     let store: Int
     let leaseSeconds: Int
-    /// How many standbys should run; nil for one, once any has run.
+    /// How many standbys should run. If nil, one is expected as soon as any standby has ever run.
     package var standbys: Int?
     private let options: [String: String]
     private let passwordFile: String?

@@ -13,7 +13,7 @@ package struct KeyBatch {
 
     private let store: StoreReader
     private var names: ArraySlice<KeyName>
-    /// The states of the first of `names`.
+    /// The states that were read ahead. They belong to the leading elements of `names`.
     private var ready: ArraySlice<KeyState?> = []
 
     package init(_ names: [KeyName], in store: StoreReader) {

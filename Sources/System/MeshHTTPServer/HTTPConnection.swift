@@ -34,6 +34,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private let gate: ConnectionGuard?
     private let peer: Peer
     private var context: ChannelHandlerContext?
+    /// Tells whether a repeat of the current request may be answered from the response cache.
     private var readmits: Admission.Readmission?
     private var observer: Admission.Observer?
     /// What the handler adds to any response to the current request.

@@ -105,7 +105,7 @@ private func status(of instance: String) -> ConnectorStatus {
         #expect(isPaused && condition.status.answer(to: pause) != nil)
     }
 
-    @Test func `a stored resume does not end a later pause`() {
+    @Test func `an old resume request does not end a later pause`() {
         var condition = ConnectorCondition(status(of: "a"))
         // The connector pauses itself twice, and reads the same request each time.
         for expected in [nil, "refusals"] {

@@ -20,6 +20,8 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
 /// (its progress). A snapshot resends all current values between `reset` and `complete` markers.
 @Suite struct SinkTests {
     @Test func `writes from the sink's own broker are skipped, except in a snapshot`() {
+        // The snapshot has the ID "r", which is appended to the IDs of the values that it resends.
+        // The log entry "d" is not part of the snapshot.
         var planner = DeliveryPlanner(skippedOrigins: ["own"])
         let deliveries = planner.deliveries(for: [
             change("a", origin: "own"), change("b", origin: "other"), marker(.reset, id: "r"),
@@ -31,7 +33,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
         #expect(deliveries.map(\.snapshot) == [nil, "r", "r", nil, "r", nil])
     }
 
-    @Test func `keys cannot add levels or wildcards`() throws {
+    @Test func `a key is escaped so that it adds no subject levels or wildcards`() throws {
         let event = change("a.*/+# \u{e9}%")
         let subject = try Route("x.{site}.{key}", syntax: .dotted).destination(of: event)
         #expect(subject == "x.s1.a%2E%2A/%2B%23%20%C3%A9%25")
@@ -64,7 +66,7 @@ private func marker(_ type: FeedEvent.Kind, id: String) -> FeedEvent {
         #expect(batch.progress?.scopes == ["s": ["a": nil, "b": "1"]])
     }
 
-    @Test func `a new snapshot label is requested until the sink has caught up`() throws {
+    @Test func `a changed snapshot setting requests a reset until the sink has caught up`() throws {
         func filter(_ more: String) throws -> FeedFilter {
             try settings("sinks: {a: {type: mqtt, url: 'mqtt://a', namespaces: a, \(more)}}")
                 .sinks[0].filter

@@ -16,6 +16,8 @@ private func value(_ result: Bool) -> Bool { result }
     @Test func `limit the verifications and the concurrent lookups`() {
         var all = CertificateRequests()
         let node: NodeID = TestMesh.bytes(1, 1)
+        // An unrequested certificate is not verified. A request allows two verifications, and
+        // repeating the request adds none.
         #expect(!value(all.beginVerification()))
         all.expect(node, atMost: 2)
         all.expect(node, atMost: 2)
@@ -26,6 +28,7 @@ private func value(_ result: Bool) -> Bool { result }
         #expect(value(all.beginVerification()))
         all.endVerification(node)
         #expect(!value(all.beginVerification()))
+        // A lookup is a disk read for a certificate that the peer has requested.
         #expect(value(all.beginLookup(limit: 1)))
         #expect(!value(all.beginLookup(limit: 1)))
         all.endLookup()

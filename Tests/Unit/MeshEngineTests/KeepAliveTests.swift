@@ -51,6 +51,7 @@ import Testing
     @Test mutating func `tries a longer interval ever more rarely`() {
         let losses = run(seconds: 7 * Self.day, natTimeout: 60)
         let hours = zip(losses.dropFirst(), losses).map { ($0 - $1) / 3600 }
+        // Each failed trial loses the link, and quadruples the wait for the next, up to 64 hours.
         #expect(hours == [1, 4, 16, 64, 64])
     }
 
@@ -128,7 +129,9 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `proves its interval only by silence in both directions`(hasSent: Bool) {
+    func `trusts its interval only after surviving it idle in both directions`(hasSent: Bool) {
+        // If the link has survived 90 idle seconds, the next loss counts as an outage and changes
+        // nothing. Sending a report refreshes the NAT's entry, so the link has not been idle then.
         var liveness = Liveness(now: Instant(nanoseconds: 0))
         liveness.keepAlive = KeepAliveInterval(longest: .seconds(90))
         if hasSent { liveness.sent(.report(age: 0, [])) }

@@ -122,7 +122,7 @@ import Testing
         #expect(harness.engine.membership.member(new.node)?.state == .alive)
     }
 
-    @Test func `that is revoked costs no memory for further identities`() {
+    @Test func `that is revoked rejects new nodes without storing anything about them`() {
         var harness = EngineHarness(own)
         _ = harness.step(.revoked([revocation(of: second)]))
         for _ in 0..<50 {
@@ -149,6 +149,7 @@ import Testing
                     .beaconReceived(second.node, Incarnation(1), address: "h:7374"))
             }
         }
+        // Beacons kept arriving for two minutes, but not all 31 of them may cause a dial.
         #expect((1...20).contains(count))
     }
 

@@ -62,6 +62,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var suspicion = Suspicion()
         #expect(suspicion.dial(at(0), tuning) == .none)
         suspicion.beginDial(at(0))
+        // The dial timeout is 10 s.
         #expect(suspicion.dial(at(5), tuning) == .pending)
         #expect(suspicion.dial(at(11), tuning) == .timedOut)
         let (wasUnderWay, isUnderWay) = (suspicion.endDial(), suspicion.endDial())
@@ -71,6 +72,8 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 
 @Suite struct `A liveness proof` {
     @Test func `is demanded once after indirect acks, and expires if it does not come`() {
+        // Acks that come through relays are trusted for 10 s after the last proof. The member is
+        // then challenged, and has 3 s to send a new presence.
         var proof = LivenessProof()
         #expect(proof.trust(at(0), tuning) == .expired)
         proof.record(at(0))
@@ -156,6 +159,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         let wrongSender = requests.acknowledge(7, by: node(3))
         #expect(wrongSender == nil)
         let nacked = [0.1, 0.2, 0.3].map { requests.tick(at($0)).map(\.sequence) }
+        // The nack carries the requester's sequence number, 40, and not the relay's own, 7.
         #expect(nacked == [[], [40], []])
         let answered = requests.acknowledge(7, by: node(1))
         #expect(answered?.requester == node(2))
@@ -222,6 +226,8 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             vouch(1, for: 9), vouch(2, for: 9, 2), vouch(2, for: 9), vouch(3, for: 9),
         ]
         let accepted = vouches.map { deferred.add($0, from: node(5)) }
+        // The third vouch is older than the second and is ignored. The fourth evicts the first,
+        // which `add` reports by returning false.
         #expect(accepted == [true, true, true, false])
         let (taken, remaining) = (deferred.take(node(9)).vouches, deferred.take(node(9)).vouches)
         #expect(taken.map(\.vouch.node) == [key(2), key(3)].map(\.publicKey.node))
@@ -229,7 +235,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(remaining.isEmpty)
     }
 
-    @Test func `about a clone is sent to the original member, which supersedes it`() {
+    @Test func `about a clone is sent to the original member, which signs a newer presence`() {
         func machine(_ number: UInt8) -> Membership {
             Membership(
                 .init(key: key(number), mesh: mesh, site: "s1", isCentral: false),
@@ -243,6 +249,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         }
         observer.receiveRumour(.presence(original.presence, address: nil), from: own, at(0))
         _ = observer.takeEffects()
+        // A clone runs with the original's key, and has announced a higher version.
         let copy = Presence(
             key: key(2), mesh: mesh, version: .init(incarnation: 5, counter: 3), status: .alive,
             wan: .untried, priority: 0, port: 7374)

@@ -4,7 +4,8 @@ import MeshMembership
 import Testing
 
 /// A member that can send but not receive is useless, so its own traffic must not keep it alive in
-/// the failure detector. In each test, host 0 observes the faulty host 1 in a simulated network.
+/// the failure detector. In each test, host 0 observes the faulty host 1 in a simulated network. An
+/// unresponsive member goes from `alive` to `suspect`, and then to `away`, which is SWIM's dead.
 @Suite struct `A one-way link` {
     @Test(arguments: 0..<20)
     func `does not end a suspicion with the suspect's own pings`(seed: UInt64) {
@@ -22,7 +23,7 @@ import Testing
         #expect(states == [.alive, .suspect, .away])
     }
 
-    @Test func `keeps a suspect that sends on its link suspect until it responds`() {
+    @Test func `leaves a member suspected while it sends data but answers no probe`() {
         var site = VirtualSite(seed: 1)
         site.add(2)
         site.linkAll()
@@ -42,7 +43,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `suspects a member whose silent link closes until it responds`(isMemberUp: Bool) {
+    func `that times out puts the member under suspicion until it responds`(isMemberUp: Bool) {
         var site = VirtualSite(seed: 1)
         site.add(2)
         site.linkAll()
@@ -56,7 +57,7 @@ import Testing
         #expect(site.state(of: 1, at: 0) == (isMemberUp ? .alive : .suspect))
     }
 
-    @Test func `that closes during a pause does not keep a dead member suspect`() {
+    @Test func `that closes while the observer is paused still gets a dead member marked away`() {
         var site = VirtualSite(seed: 1)
         site.add(2)
         site.linkAll()
@@ -72,7 +73,7 @@ import Testing
     }
 
     @Test(arguments: 0..<5)
-    func `keeps the member that receives nothing away until it heals`(seed: UInt64) {
+    func `leaves the member marked away until it can receive again`(seed: UInt64) {
         var site = VirtualSite(seed: seed)
         site.add(2)
         site.linkAll()

@@ -62,6 +62,7 @@ import Testing
         overlay.insert(node(7))
         overlay.insert(node(7))
         #expect(overlay.count == 50 && overlay.neighbours(of: node(7)) == before)
+        // Node 0 owns this overlay, and cannot be removed from it.
         overlay.remove(node(0))
         #expect(overlay.count == 50)
     }

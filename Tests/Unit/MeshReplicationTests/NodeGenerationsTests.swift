@@ -5,14 +5,16 @@ import MeshCore
 import MeshTesting
 import Testing
 
-/// A node that may have lost writes starts a new generation, which inherits a prefix of its earlier
-/// logs. A summary repeats such a list of prefixes, so that the logs can be deleted.
+/// A node that may have lost writes starts a new *writer generation*, which has its own log. The
+/// generation *inherits* what the node still has of its earlier logs: `inherits(1, 80)` stands for
+/// records 1 to 80 of generation 1. A *summary* is a commit that repeats such a list, so that the
+/// earlier logs can be deleted.
 @Suite struct `The writer generations of a node` {
     private func inherits(_ generation: UInt64, _ through: UInt64) -> Inheritance {
         Inheritance(generation: WriterGeneration(generation), through: through)
     }
 
-    @Test func `cover exactly the records that they inherit`() {
+    @Test func `follow only the earlier records that they had when they began`() {
         var generations = NodeGenerations()
         generations.add(WriterGeneration(2), inherits: [inherits(1, 80)])
         generations.add(WriterGeneration(3), inherits: [inherits(2, 5), inherits(1, 100)])
@@ -23,6 +25,7 @@ import Testing
                     node: TestMesh.bytes(1, 0), generation: WriterGeneration(generation)),
                 sequence: sequence)
         }
+        // `covers(a, b)` means that whoever has seen record `a` counts as having seen record `b`.
         #expect(generations.covers(dot(2, 1), dot(1, 80)))
         #expect(!generations.covers(dot(2, 9), dot(1, 81)))
         #expect(generations.covers(dot(3, 1), dot(1, 100)))
@@ -33,8 +36,10 @@ import Testing
     }
 
     @Test(arguments: [[0, 1, 2], [2, 1, 0], [1, 2, 0]])
-    func `are summarised up to the highest end in the remaining summaries`(order: [UInt64]) {
+    func `track the highest listed record as summaries are removed`(order: [UInt64]) {
         var generations = NodeGenerations()
+        // Summaries 0, 1 and 2 list generation 1 up to record 10, 11 and 12 respectively. Each also
+        // lists generation 9 before it, and so contributes one ancestor.
         for summary in order {
             generations.add(
                 WriterGeneration(summary: summary),
@@ -44,6 +49,7 @@ import Testing
         for summary in order {
             #expect(generations.summarisedEnd(of: WriterGeneration(1)) == 10 + remaining.max()!)
             #expect(generations.ancestors(of: WriterGeneration(1)).count == remaining.count)
+            // An empty list removes the summary.
             generations.add(WriterGeneration(summary: summary), inherits: [])
             remaining.remove(summary)
         }

@@ -68,8 +68,9 @@ private struct Shop {
 
     var totalSpendable: Int64 { authors.indices.reduce(0) { $0 + spendable(at: $1) } }
 
-    /// Adds an amount to a server's cell as the store would: a sale first claims inherited rights,
-    /// and a delivery spreads its new rights over the shop.
+    /// Adds an amount to a server's cell as the store would. A sale first claims any rights that
+    /// were reassigned to the server from the dead one. A delivery of goods creates new rights, and
+    /// spreads them over the shop's servers.
     mutating func write(
         _ amount: Int64, at server: Int, id: UInt64? = nil, giving: [CounterCell.Transfer] = []
     ) throws {

@@ -14,6 +14,9 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 
 /// In anti-entropy, two peers compare hashes of their scopes, then of each author's log, and then
 /// of ranges within a log, to find missing records. These suites run it on fake indexes.
+///
+/// A *turn* is one message. A round opens with a *summary*, which is one hash over the scopes. A
+/// log's *frontier* is its last sequence number, and its *tag* is a short hash of its name.
 @Suite struct `An anti-entropy message` {
     @Test func `survives an encoding round trip`() throws {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
@@ -89,7 +92,7 @@ private struct ManyScopes: RecordIndex {
 }
 
 @Suite struct `Anti-entropy over ten thousand scopes` {
-    @Test func `goes through all of them, window by window`() throws {
+    @Test func `finds the one differing scope by comparing a subset in each round`() throws {
         let (mine, theirs) = (
             ManyScopes(count: 10_000, ahead: nil), ManyScopes(count: 10_000, ahead: 4321)
         )
@@ -108,6 +111,7 @@ private struct ManyScopes: RecordIndex {
             }
             round += 1
         }
+        // Each round covers one window of about 2,048 scopes.
         #expect(windows == 5)
         #expect(differing == [Scope("orders@site/s4321")!])
     }
@@ -289,7 +293,8 @@ private struct ManyScopes: RecordIndex {
         #expect(ahead.mine.streams.isEmpty && ahead.theirs.streams.isEmpty)
     }
 
-    @Test func `keeps the list of scopes sorted`() throws {
+    @Test func `has its scope inserted in order into the response's list of scopes`() throws {
+        // These sort before and after the responder's "menu@all". Decoding checks the order.
         for name in ["desk@all", "notes@all"] {
             let log = LogName(scope: try #require(Scope(name)), author: author(1))
             var initiator = SyncSession(role: .initiator, salt: Salt([3])) { _ in true }
@@ -335,6 +340,7 @@ private struct ManyScopes: RecordIndex {
     }
 
     @Test func `is high enough for the greatest sequence number`() {
+        // A leaf covers 64 sequence numbers, and each further level multiplies that by 16.
         #expect(DigestTree.height(of: 0) == 0)
         #expect(DigestTree.height(of: 64) == 0)
         #expect(DigestTree.height(of: 65) == 1)

@@ -4,8 +4,11 @@ import MeshRules
 import Testing
 
 /// At each start, a server compares its database's identity with the one that it last stored. A
-/// mismatch means a copy or a restore, which may lack recent writes. A new certificate also changes
-/// the copy ID, and must not count as a mismatch.
+/// mismatch means a copy or a restore, which may lack recent writes. The server must then catch up
+/// with its peers, and stores `CopyIdentity.unconfirmed` until it has.
+///
+/// The *copy ID* is a number from the storage backend that changes when the database is copied. A
+/// new certificate changes it too, but must not count as a mismatch.
 @Suite("The identity of a database") struct CopyIdentityTests {
     private func identity(copy: UInt64 = 1, certificate: UInt8 = 1, isNewOrRestored: Bool = false)
         -> CopyIdentity
@@ -15,8 +18,10 @@ import Testing
 
     @Test func `continues after a restart, an upgrade, a new certificate or a catch-up`() {
         #expect(identity().continues(identity().encoded))
+        // Release 0.3.0 and earlier stored no identity.
         #expect(identity().continues(nil))
         #expect(identity(copy: 2, certificate: 2).continues(identity().encoded))
+        // The server had caught up after a restore, and had stored its identity then.
         #expect(identity(isNewOrRestored: true).continues(identity(isNewOrRestored: true).encoded))
         #expect(identity().continues(identity(isNewOrRestored: true).encoded))
     }

@@ -11,8 +11,12 @@ import Testing
 
 private let prices = Scope("prices@site/s1")!
 
-/// A process leaves a mark of its progress in an in-memory folder like systemd's runtime directory.
-/// The next one continues its writer generation, and so its logs, only if the store matches it.
+/// A server appends its writes to the logs of its current *writer generation*. If it may have lost
+/// writes, it must begin a new generation with new logs, or it could reuse sequence numbers.
+///
+/// To detect such a loss, a process leaves a *mark* of its progress in an in-memory folder, such as
+/// systemd's runtime directory. The next process continues the generation only if the store has
+/// reached that mark.
 @Suite struct `A restarted process` {
     private let mesh: TestMesh
     private let centre: Store
@@ -46,6 +50,8 @@ private let prices = Scope("prices@site/s1")!
         try FileManager.default.copyItem(atPath: from, toPath: to)
     }
 
+    /// `step` is the milliseconds between two heartbeats. More than 2000 in either direction counts
+    /// as a jump, which suggests that a virtual machine was restored from a snapshot.
     @Test(arguments: [(2000, true), (2001, false), (-2001, false)])
     func `continues the generation unless the clock had jumped`(step: Int, continues: Bool)
         async throws
@@ -112,6 +118,8 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test func `continues only if the store has reached the mark`() {
+        // A mark holds the random epoch that the last start chose, the position of the change feed,
+        // and how many sequence numbers the generation has used (`written`).
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
         func continues(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {

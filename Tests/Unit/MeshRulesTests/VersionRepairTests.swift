@@ -6,9 +6,13 @@ import Testing
 
 @testable import MeshRules
 
-/// Several servers can apply the same retried request. A *reassertion* writes a later value again,
-/// so that it supersedes those stale attempts.
-@Suite struct `A reassertion whose original is no longer retained` {
+/// Several servers can apply the same retried request, and a late *attempt* could then override a
+/// newer value. The author of that value therefore writes it again, so that it supersedes the stale
+/// attempt. This repeated write is a *reassertion*, and the first write is its *original*.
+///
+/// A dot identifies a record by its author and sequence number. A write that has seen one of a
+/// request's `anchors` is known to be newer than that request.
+@Suite struct `A rewritten value whose original record is gone` {
     private func dot(_ node: UInt8, _ sequence: UInt64) throws -> Dot {
         let id = try #require(NodeID([UInt8](repeating: node, count: 32)))
         return Dot(author: Author(node: id, generation: WriterGeneration(1)), sequence: sequence)
@@ -23,7 +27,7 @@ import Testing
         return HeldVersion(dot: dot, id: .zero, record: record, merge: .register)
     }
 
-    @Test func `still supersedes a further stale attempt`() throws {
+    @Test func `is rewritten again when another attempt of an older request arrives`() throws {
         // Servers 1 and 2 both applied the request `open`. Server 3 saw the second attempt, wrote
         // `paid` and reasserted it. Now the first attempt arrives, and must be overruled too.
         let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
@@ -40,6 +44,7 @@ import Testing
                 TracedVersion(paid, isLive: true, attempts: nil),
                 TracedVersion(open, isLive: true, attempts: attempts),
             ], generations: ScopeGenerations(), node: original.author.node, wall: 0)
+        // One new reassertion replaces both the previous reassertion and the late attempt.
         #expect(repair.corrections.map(\.supersedes) == [[paid.dot, first]])
     }
 }

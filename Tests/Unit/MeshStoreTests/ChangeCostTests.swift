@@ -77,6 +77,7 @@ private struct RevocationRows: TrustRows {
         try await revoke(1, at: store)
         finishStep(atSecond: 3)
         finishStep(atSecond: 3600)
+        // The single change and the batch of 70 were added to the initial changes.
         #expect(store.reader.fleet.state.changes.count == count + 71)
         return zip(totals.dropFirst(), totals).map { $0 - $1 }
     }

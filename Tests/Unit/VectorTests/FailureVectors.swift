@@ -70,6 +70,7 @@ enum FailureVectors {
     }
 
     private static func writeBeacons(_ mesh: TestMesh) throws {
+        // Each number is the offset of a byte in that field. A beacon may have at most 256 bytes.
         for (field, offset) in ["magic": 0, "version": 4, "mesh": 6, "epoch": 14, "tag": -1] {
             try writeFlipped("beacon", field, at: offset, "Another \(field).")
         }
@@ -83,6 +84,8 @@ enum FailureVectors {
     }
 
     private static func writeCursors() throws {
+        // A cursor is the feed's epoch in hexadecimal and a position. It may also carry a
+        // checkpoint.
         let own = "0102030405060708-1740800000000000"
         let carried = FeedCursor(
             epoch: Array(1...8),

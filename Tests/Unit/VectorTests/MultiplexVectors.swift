@@ -89,7 +89,7 @@ private struct Player {
         #expect(player.delivered == nil && player.closed == nil)
     }
 
-    @Test func `decode to the metered messages`() throws {
+    @Test func `for metered links decode to the expected messages`() throws {
         let vectors = try Vector.all()
         func message(_ name: String) throws -> LinkMessage {
             let vector = vectors.first { $0.name == "link-message-\(name)-ok.txt" }

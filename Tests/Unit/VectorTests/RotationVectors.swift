@@ -9,6 +9,7 @@ import MeshTrust
 /// Generates the test vectors for key rotation: a root document with a new enrol key, certificates
 /// that it accepts and refuses, and changes of the mesh secret.
 enum RotationVectors {
+    /// The new enrol key. An enrol key signs the tickets with which servers join.
     private static let other = TestMesh.key(90, 1)
 
     /// The rotated root document, whose allowlist keeps the mesh's first ticket valid.
@@ -47,6 +48,7 @@ enum RotationVectors {
             "The same with another list than it names.")
         writer = WireWriter()
         writer.long(second.encoded)
+        // An allowlist may have 524,288 entries of 32 bytes.
         writer.u32(524_289 * 32)
         let tooLong = WireError.tooLong(
             "list of retained signatures", 524_289 * 32, limit: 524_288 * 32)
@@ -56,6 +58,7 @@ enum RotationVectors {
         try vector("certificate-later", "listed-ok", "ok", listed.encoded).write(
             "A certificate by the retired key that the second version lists.")
         let unlisted = TestMesh.copy(of: mesh)
+        // Skip the first ticket, which is on the allowlist.
         _ = unlisted.identity("till")
         try vector(
             "certificate-later", "unlisted", refused(.retiredEnrolKey),

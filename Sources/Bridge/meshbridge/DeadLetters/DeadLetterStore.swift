@@ -4,8 +4,8 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Stores one connector's dead letters as mesh records. Each letter has a metadata record, and its
-/// payload is split into parts that fit a record.
+/// Stores one connector's dead letters (messages that it could not deliver) as mesh records. Each
+/// letter has a metadata record, and its payload is split into parts that fit a record.
 struct DeadLetterStore: Sendable {
     static let partBytesMax = 48 << 10
     private static let batchWritesMax = 1000
@@ -15,6 +15,7 @@ struct DeadLetterStore: Sendable {
     /// The durability of a letter, which may be a message's only copy.
     let ack: String?
 
+    /// The key prefix of the `ReplayHistory` of each record to which letters have been replayed.
     private var histories: String { "replay-" + keys.deadLetters }
 
     /// Returns all letters, and the keys of any records that are not valid letters.
@@ -112,7 +113,8 @@ struct DeadLetterStore: Sendable {
 
     func history(of record: RecordAddress) async throws -> ReplayHistory {
         let body = try await mesh.value(histories + record.fingerprint)?.body ?? []
-        // An empty history is safe: it can only keep a letter from being written.
+        // An unreadable history counts as empty. At worst, an earlier replay then looks like a
+        // newer write, so the next letter does not overwrite the record.
         return (try? MeshJSON.decode(ReplayHistory.self, from: Data(body))) ?? ReplayHistory()
     }
 

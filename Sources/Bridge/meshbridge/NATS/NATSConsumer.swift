@@ -29,7 +29,7 @@ struct NATSConsumer {
         try stream.connection.check(status)
         guard let info = info?.pointee, let config = info.Config?.pointee else { return nil }
         let isSettled = info.NumAckPending == 0
-        // Before the first acknowledgement, the floor can lie before the consumer's start.
+        // Before the first acknowledgement, `AckFloor` can lie before the consumer's start.
         let usesFloor = !isSettled && info.AckFloor.Consumer > 0
         return State(
             position: usesFloor ? info.AckFloor.Stream : info.Delivered.Stream,

@@ -9,8 +9,8 @@ import Synchronization
 /// Publishes which erasures (permanent removals of records) a sink has applied to its target, so
 /// that `meshctl erasures` can show where copies remain.
 ///
-/// Each scope has one receipt. It is copied from the sink's feed position, so a restarted process
-/// or a standby writes any that are missing.
+/// A receipt is a mesh record that states this for one scope. The sink's saved feed progress has
+/// the same value, so a restarted process or a standby can write any missing receipts.
 final class ErasureReceipts: Sendable {
     private static let entry = "erasures"
     private static let interval = Duration.milliseconds(500)

@@ -3,7 +3,7 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Applies a source's writes to the mesh. It makes one attempt; the caller retries.
+/// Writes to the mesh for a source (an inbound connector). It tries once; the caller retries.
 struct MessageWriter: Sendable {
     struct Report: Sendable {
         var outcomes: [(position: Int, outcome: IntakeQueue.Outcome)] = []

@@ -3,7 +3,8 @@
 /// Decides the type of each column from all of its cells.
 ///
 /// A column is converted only if every cell fits one type, in one notation, with no unresolved
-/// `Ambiguity`. A near miss stays text, with a warning that names the flag to override this.
+/// `Ambiguity`. A column that almost qualifies stays text, with a warning that names the flag to
+/// override this. A *code* is an identifier that only looks like a number, such as `00123`.
 struct TypeInference {
     struct Verdict {
         var type = ColumnType.text

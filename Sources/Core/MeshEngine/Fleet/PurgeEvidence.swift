@@ -10,7 +10,8 @@ extension PurgeEvidence {
     private static let agreementAgeMax: Duration = .seconds(600)
 
     /// Gathers what decides whether old records may be purged (removed for good): whether the clock
-    /// is trustworthy, which servers are too old to purge, and which are in sync.
+    /// is trustworthy, which servers may run a release that cannot purge (`outdated`), and which
+    /// have left or belong to a site that is in sync with this server (`settled`).
     init(
         clock: HostClock, links: LinkTable, keepAlive: KeepAlive, progress: PeerProgress,
         membership: Membership, reports: ReportTable, at now: Instant

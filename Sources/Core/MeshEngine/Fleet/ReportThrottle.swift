@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshMembership
 
-/// Thins out the server reports that cross a metered link. A change of health always passes.
+/// Limits how often each server's health report is sent over a link whose traffic costs money. A
+/// change of health passes at once, and a report with unchanged counts waits longest.
 struct ReportThrottle {
     private var sent: BoundedCache<NodeID, (content: ServerReport.Content, at: Instant)> =
         BoundedCache(capacity: 4096)

@@ -11,7 +11,7 @@ internal import MeshTrust
 struct SelfCheck {
     /// A disk is low when less than one part in this many is free.
     private static let lowDiskDivisor: UInt64 = 20
-    /// How long a duplicate's beacon counts as evidence that it runs. Some beacons get lost.
+    /// How long a beacon from a clone of this server shows that the clone runs. Beacons get lost.
     private static let duplicateMemory: Duration = .seconds(60)
 
     var host: HostState = HostState() {
@@ -24,6 +24,7 @@ struct SelfCheck {
     private var isExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
     private var issues: [ReportedIssue] = []
+    /// The first report waits for `issues`, so that a restart does not briefly clear them.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false
@@ -78,8 +79,8 @@ struct SelfCheck {
         _ stored: StoreCounts, reports: ReportTable, progress: PeerProgress, links: LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
-        // The highest counts in current reports that no later anti-entropy round has settled. Of
-        // the system scopes, those for all servers count: they carry releases and revocations.
+        // The highest counts in fresh reports, except from servers found in sync since. The only
+        // system scopes included are those for all servers, which carry releases and revocations.
         func highestCounts(by isSource: (Member) -> Bool) -> [Scope: UInt64] {
             var counts: [Scope: UInt64] = [:]
             for (node, entry) in reports.all where entry.isFresh(now: now) {
@@ -98,7 +99,7 @@ struct SelfCheck {
         lag.observe(own: stored.records, reported: central.merging(local) { max($0, $1) }, now: now)
         let isCorrupt: Bool = corruption.check(
             stored, links: links, progress: progress, membership: membership, now: now, &out)
-        // A slow assessment delays the first report by one count at most.
+        // Stop waiting for `issues` at the second count, so the first report is not held up long.
         if store != nil { awaitsIssues = false }
         store = (stored, isCorrupt)
     }
@@ -125,7 +126,7 @@ struct SelfCheck {
         if content.unsent?.isStalled == true { codes.append(.unsent) }
         if missing.values.contains(where: \.isStalled) { codes.append(.behind) }
         if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
-        // A server that leaves the WAN to its gateway does not learn that a seed answers again.
+        // Only the gateway dials across the WAN, so only it would notice a seed answering again.
         if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
             centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
@@ -184,7 +185,7 @@ struct SelfCheck {
             guard let member = membership.member(node), member.state == .alive, !member.isLinked,
                 membership.isNeighbour(node)
             else { return false }
-            // A seed has no known server if that server always dialled first.
+            // Match by address too: a seed's node ID is unknown if that node always dialled first.
             return failed.contains { $0.node == node || $0.address == member.address }
         }
     }

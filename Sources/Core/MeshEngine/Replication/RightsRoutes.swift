@@ -5,14 +5,15 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Routes a request for the rights to decrement a bounded counter to the server that holds them: up
-/// through the gateway, across the partitions of the centre, and down into the holder's site.
+/// Routes a request for *rights*, the amount that a server may subtract from a bounded counter, to
+/// the server that holds them. It travels through this site's gateway (the server with the WAN
+/// link), across the shards of the centre, and into the holder's site.
 struct RightsRoutes {
     let links: LinkTable
     let membership: Membership
 
     /// - Parameters:
-    ///   - holder: nil if it is unknown here, as the servers of other sites are at an edge.
+    ///   - holder: nil if unknown. An edge server does not know the servers of other edge sites.
     ///   - source: the link on which the request arrived; nil if it is this server's own.
     func nextHops(to holder: NodeID?, from source: Link? = nil) -> [Link] {
         if let direct = holder.flatMap(links.link) { return [direct] }

@@ -65,7 +65,7 @@ package enum LinkMessage: Hashable, Sendable {
     case ackRequest([UInt8])
     /// A server's signed acknowledgement that it has stored a log.
     case ack([UInt8])
-    /// Requests a transfer of some of the receiver's rights to decrement a bounded counter.
+    /// Requests some of the receiver's *rights*: the amount it may subtract from a bounded counter.
     case rights([UInt8])
     /// The same request between servers that are not linked.
     case routedRights([UInt8])
@@ -89,7 +89,7 @@ package enum LinkMessage: Hashable, Sendable {
     case referral([[UInt8]])
     /// Part of a call between central servers.
     case relay(RelayFrame)
-    /// Requests part of the receiver's log again, with the superseded records that carry keys.
+    /// Requests part of the receiver's log again, with the superseded records that reveal retries.
     case backfill(LogName, ClosedRange<UInt64>)
     /// Asks the receiver to store a `RequestFence`, so that it never applies a refused request.
     case fence(UInt64, [UInt8])

@@ -2,12 +2,14 @@
 
 package import MeshCore
 
-/// Decides whom this server asks for rights to decrement a bounded counter while writes wait.
+/// Decides whom to ask when a write needs more *rights* than this server has. A server's rights are
+/// the amount that it may subtract from a bounded counter without coordination.
 ///
-/// It asks one holder at a time, the near ones and the richest first. If all were asked, all would
-/// give, and their own next sales would wait. The only response is a new cell of the counter.
+/// One holder is asked at a time: those of this site first, and larger holders before smaller ones.
+/// If all were asked, all would give up rights, and their own next decrements would have to wait. A
+/// holder sends no reply, but replicates its *cell* (its record of the counter) with the transfer.
 package struct RightsSearch: Sendable {
-    /// Rights that are missing, and the servers that have some, the richest first.
+    /// Rights that are missing, and the servers that have some, the largest holder first.
     package struct Need: Hashable, Sendable {
         let message: RightsMessage
         let holders: [CounterRights.Holder]
@@ -20,11 +22,11 @@ package struct RightsSearch: Sendable {
     /// A client's write request that waits for rights.
     package struct WaitingWrite: Sendable {
         package let number: UInt64
-        /// What its first refused write lacks.
+        /// The rights that the request's first refused write lacks.
         package let message: RightsMessage
         /// The servers that have not been asked yet.
         package var holders: [CounterRights.Holder]
-        /// What its later writes lack. Those rights are requested too, but not waited for.
+        /// The rights that its later writes lack. They are requested too, but not waited for.
         let further: [Need]
         /// When its client stops waiting; nil to ask each holder once.
         package let until: Instant?
@@ -88,7 +90,7 @@ package struct RightsSearch: Sendable {
         guard !write.holders.isEmpty, waiting.count < Self.waitingMax, !write.isExpired(now) else {
             return [.complete(write.number, from: nil)]
         }
-        // These go first, so that their responses tend to precede the one that ends the wait.
+        // Ask for the later writes first, so that their rights tend to arrive before the retry.
         var effects: [Effect] = []
         for need in write.further {
             guard let holder = candidates(need, now: now, distance).first else { continue }
@@ -104,7 +106,7 @@ package struct RightsSearch: Sendable {
         let near: [CounterRights.Holder] = need.holders.filter { distance($0.shortID) == .near }
         let all: [CounterRights.Holder] =
             near + need.holders.filter { distance($0.shortID) == .far }
-        // Bounded: both are below 2^53 and not negative.
+        // Bounded: the difference of two amounts in 0..<2^53 cannot overflow.
         guard all.reduce(need.message.amount, { max(0, $0 - $1.amount) }) == 0 else { return [] }
         if lastSought.count < Self.waitingMax { lastSought[Counter(need.message)] = now }
         return all
@@ -138,8 +140,8 @@ package struct RightsSearch: Sendable {
         waiting.contains { $0.write.message.scope == scope }
     }
 
-    /// Ends the waits that new cells may satisfy. A far holder's successor may respond in its
-    /// place, so a cell from any node ends a wait for a far holder.
+    /// Ends the waits that new cells may satisfy. A holder at another site may have been replaced
+    /// by a server that responds in its place, so a cell from any node ends a wait for it.
     package mutating func cellsArrived(
         _ keys: Set<RecordKey>, from node: NodeID, in scope: Scope
     ) -> [Effect] {

@@ -2,15 +2,19 @@
 
 package import MeshCore
 
-/// One server's countdown for one key. It starts when the server sees the value, so the writer's
-/// clock plays no part.
+/// One server's countdown of a key's time to live. It starts when the server sees the value, so the
+/// writer's clock plays no part.
+///
+/// Times are in milliseconds. *Running time* is the server's uptime, summed over its restarts. The
+/// wall clock is used only when it is *confirmed*: the centre and a second server agree on it.
 package struct ExpiryTimer: Equatable, Sendable {
     /// A confirmed clock may be two minutes slow at one reading and two minutes fast at the next.
     private static let clockMargin: UInt64 = 300_000
     private static let retryDelays: ClosedRange<UInt64> = 1000...600_000
 
     package let scope: Scope
-    /// Identifies a record of the key. The key itself is not stored, because erasures skip timers.
+    /// Identifies a record of the key. The key itself is not stored, because erasing a key does not
+    /// touch timers, and must leave no copy of it.
     package private(set) var dot: Dot
     /// The `KeyLifetime.id` for which the timer was started.
     private let lifetime: [UInt8]
@@ -52,7 +56,8 @@ package struct ExpiryTimer: Equatable, Sendable {
         due <= time.running ? .milliseconds(time.running - due) : nil
     }
 
-    /// Backs off exponentially, so that an offline site's keys cost the centre little.
+    /// Schedules the next check of an overdue key, with exponential back-off. The centre cannot
+    /// expire the keys of an offline site, and would otherwise check them constantly.
     package mutating func postpone(at time: ExpiryTime) {
         let delay: UInt64 = (time.running - min(due, time.running)) / 2
         wake =

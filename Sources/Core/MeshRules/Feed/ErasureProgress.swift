@@ -4,13 +4,13 @@ internal import MeshCore
 package import MeshReplication
 
 /// Tracks which of a scope's erasures (an operator's orders to destroy keys) a feed consumer has
-/// received: the oldest `count`.
+/// received. Erasures are sent oldest first, so a count identifies them.
 package struct ErasureProgress: Hashable, Sendable {
     /// The name under which the consumer stores this value.
     static let name: String = "erasures"
 
     private var count: UInt64 = 0
-    /// The sum of their abbreviated IDs, to check that a server's oldest erasures are the same.
+    /// The sum of the received erasures' short IDs, to compare them with a server's oldest ones.
     private var checksum: UInt64 = 0
 
     package init() {}
@@ -22,8 +22,8 @@ package struct ErasureProgress: Hashable, Sendable {
 
     var text: String? { count == 0 ? nil : ProgressText.encode(count, checksum) }
 
-    /// Starts over unless the server has applied every erasure that the consumer has received. It
-    /// could otherwise send the erased records again.
+    /// Resets the progress unless the server has applied every erasure that the consumer received.
+    /// A server that lacks one can resend the erased records, so the erasure must be resent too.
     ///
     /// - Returns: the erasures to send, the oldest first.
     @discardableResult

@@ -3,10 +3,10 @@
 package import MeshReplication
 
 extension LogHead {
-    /// The progress in this log of a consumer that has read the whole feed; nil if there is none.
+    /// How much of this log a consumer of the whole change feed has received; nil for nothing.
     ///
-    /// It stops before the first corrupt record or fork, because the consumer has not received the
-    /// lost record or the other branch.
+    /// That is normally all up to the log's end (`frontier`). It stops before a corrupt record (a
+    /// hole) or a fork, because the consumer has not received the lost record or the other branch.
     package var delivered: Checkpoint.DeliveredPrefix? {
         let first = min(firstHole ?? .max, forksAt ?? .max)
         if first <= frontier {

@@ -4,10 +4,12 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Finds the receipts of a retried request that this server or a neighbour has already applied.
+/// Finds the receipts (results of the writes) of a retried request that this server or a neighbour
+/// has already applied. A *part* is a request's writes to one scope. A *cell* is one server's
+/// record of a counter, which sums all of that server's increments but lists only the recent ones.
 ///
-/// A member can put any idempotency key into its records. So a neighbour's records match only a
-/// request with exactly their content: to forge a response, it would have to make the write.
+/// A malicious neighbour can put any idempotency key into its records. They therefore match only a
+/// request with exactly their content, so it cannot fake a success without making the write.
 struct ReplayLookup {
     /// A neighbour's record that proves when it applied a request.
     private typealias Attempt = (author: Author, stamp: HybridTime)
@@ -18,7 +20,7 @@ struct ReplayLookup {
 
     // MARK: Requests
 
-    /// The receipts that this server returned before, unless a rebuild has lost the writes.
+    /// The receipts that this server returned before, unless corruption has destroyed the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
         guard let identity = part.identity, let stored = work.idempotencyEntry(part.entryKeys.own)
         else {
@@ -45,8 +47,8 @@ struct ReplayLookup {
         }
     }
 
-    /// Refuses a request that this server has promised never to apply. If some server has applied
-    /// it, then not all servers made that promise, and it is void.
+    /// Refuses a request that this server has promised never to apply (a fence). The promise only
+    /// binds if all servers of the site made it, so it is void once any has applied the request.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let identity = parts.first?.identity,
             let reason = FenceTable.reason(against: identity, in: work),
@@ -75,7 +77,7 @@ struct ReplayLookup {
         }
     }
 
-    /// Whether any write of a request is known to be applied. Its server applied them all.
+    /// Whether any write of a request is known to be applied. If so, all are: requests are atomic.
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let identity = part.identity else { return false }
@@ -101,8 +103,8 @@ struct ReplayLookup {
             && !isRevoked(stored, of: part.scope, in: work)
     }
 
-    /// The receipt for a log entry that this same request wrote. A rebuild can save the entry and
-    /// lose the stored receipt, and the retry must not be refused because its key exists.
+    /// The receipt for a log entry that this same request wrote. Rebuilding a corrupt database can
+    /// save the entry but lose its receipt. The retry must not then fail because the key exists.
     func receiptForEntry(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
         guard let identity = part.identity else { return nil }
         let write: Write = part.writes[index]
@@ -147,11 +149,11 @@ struct ReplayLookup {
         }
     }
 
-    /// The receipts for increments of a request of which a neighbour's records show another part.
+    /// Infers the receipts for a part's increments when a neighbour has applied another part.
     ///
-    /// The neighbour applied the request atomically, so a later cell of the same generation counts
-    /// an increment even if it no longer lists it. A cell of another generation proves nothing:
-    /// that generation may have begun because the increment was lost.
+    /// The neighbour applied the request atomically, so its later cells include the increments even
+    /// if they no longer list them. That holds only within one writer generation: a server begins a
+    /// new generation when it may have lost writes, perhaps these very increments.
     ///
     /// - Returns: Nil unless every write of the part is certain to be counted.
     private func inferredReceipts(
@@ -191,7 +193,7 @@ struct ReplayLookup {
         return false
     }
 
-    /// The receipt for an increment that a cell lists, or that this server remembers from one.
+    /// The receipt for an increment that a cell lists, or that has an idempotency entry.
     ///
     /// - Returns: Nil if the increment is new, or a revocation has removed it.
     func receipt(for increment: KeyedIncrement, in work: Workspace) -> Receipt? {

@@ -2,13 +2,18 @@
 
 internal import MeshReplication
 
-/// Why a server that has not applied a request cannot refuse it for good.
+/// Why a server cannot tell a client that its request has definitely failed. A client may send
+/// attempts of one request to several servers, and another attempt could still succeed.
+///
+/// A server's *rights* are the amount that it may subtract from a counter with a floor of zero.
 package enum UnknownOutcome: Hashable, Sendable {
     /// The counter is high enough, so the server with the rights to it could apply another attempt.
     case rightsElsewhere(FloorShortage)
     /// Another server has applied the request, and only some of its records have arrived.
     case partlyReplicated
+    /// This server may lack records of the counter's scope.
     case catchingUp
+    /// This server is new or restored, and its peers have yet to confirm its counters.
     case rightsUnconfirmed
     case attemptWaiting
     /// Not every server of the site has promised never to apply an earlier attempt.
@@ -37,7 +42,7 @@ extension UnknownOutcome: CustomStringConvertible {
 extension FloorShortage {
     /// Whether the counter itself is too low, and not just this server's rights.
     package var isSoldOut: Bool {
-        // Bounded: both are below 2^53.
+        // Bounded: each term is below 2^53, so the sum fits in 64 bits.
         value < own + lacking.amount
     }
 }

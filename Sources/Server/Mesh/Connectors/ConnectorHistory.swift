@@ -10,7 +10,8 @@ struct ConnectorHistory: Sendable {
         let record: ConnectorRecord
         let changedAt: Duration
         let retryingSince: Duration?
-        /// False for a duplicate process's record until it changes, because it may be long stale.
+        /// A second process with the same bridge name writes a secondary record. That process may
+        /// be long dead, so its record becomes relevant only once it is seen to change.
         let isRelevant: Bool
     }
 
@@ -63,6 +64,7 @@ struct ConnectorHistory: Sendable {
         facts.delivered = status.erasures?.namespaces ?? []
     }
 
+    /// The status, dated by this server's uptime at its last change instead of the bridge's clock.
     private static func retimed(_ entry: Entry) -> ConnectorStatus? {
         var status: ConnectorStatus? = entry.record.status
         status?.updatedMs = milliseconds(entry.changedAt)

@@ -7,14 +7,14 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Rewrites a file's content from its deleted chunks. This is needed when the server that deleted
-/// the file is revoked, which revives the file's head (its metadata record).
+/// Rewrites a file's content from its deleted chunks. Revoking a server can undo its deletion of a
+/// file. That revives the file's head (its metadata record), which then lacks its content.
 struct FileRecovery: Sendable {
     let file: FileParts.BareHead
     let parts: FileParts
     let writer: StoreWriter
 
-    /// Writes nothing unless the whole content is still retained for undo.
+    /// Deleted records are retained for a while. This writes nothing unless all chunks still are.
     func run() async throws {
         // There is nothing to do if another deleted copy of this file has just been recovered.
         guard try parts.completeCopy(of: file.head, at: file.copy.owner) == nil else { return }

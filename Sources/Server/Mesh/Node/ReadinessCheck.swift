@@ -45,6 +45,8 @@ struct ReadinessCheck: Sendable {
             ? "the server is still catching up with the other servers of its site" : nil
     }
 
+    /// Whether this server has yet to be in sync with any linked neighbour. The timeout does not
+    /// apply while peers may still supply records that a database rebuild lost (`awaitsRefill`).
     private func isCatchingUp() async -> Bool {
         let neighbours: Set<NodeID> = await engine.neighbours().linked
         guard clock.uptime < Self.catchUpTimeout || storage.journal.awaitsRefill,

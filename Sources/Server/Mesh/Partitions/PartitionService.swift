@@ -10,7 +10,7 @@ internal import Synchronization
 
 private final class PartitionState: Sendable {
     let relay = Relay()
-    /// The partition map and this site's gateway, as the engine last reported them.
+    /// The engine's latest partition map, and the gateway: the server that links to other sites.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
     let isSharded = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
@@ -61,7 +61,7 @@ package struct PartitionService: Sendable {
 
     /// Stores the partition map and the gateway that the engine has computed.
     ///
-    /// - Returns: the ranges that this partition owns; nil if this server needs no other.
+    /// - Returns: the ranges that this partition owns; nil unless `isSharded`.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
         let isSharded: Bool =
             store.fleet.certificate.ticket.isCentral && map.needsOtherPartitions(from: home)
@@ -193,7 +193,7 @@ package struct PartitionService: Sendable {
         }
     }
 
-    /// On a gateway, forwards a call from its own site to another shard, until that one closes it.
+    /// On a gateway, forwards a neighbour's call to another partition until the callee closes it.
     private static func pipe(_ caller: RelayCall, _ called: RelayCall) async throws {
         let requests = Task {
             while let message = try await caller.receive() { try await called.send(message) }

@@ -9,8 +9,9 @@ internal import MeshTrust
 
 /// Shows who holds the rights to bounded counters, and releases those of a dead server.
 ///
-/// A server's rights are its share of a counter, such as stock: the amount that it may subtract
-/// without coordination, so that the total never falls below the floor of zero.
+/// A server's *rights* are the amount that it may subtract from a counter without coordination, so
+/// that the total never falls below zero. Rights are *stranded* while only an unreachable server
+/// could use them. *Releasing* them lets another server of the site, the *heir*, use them.
 public struct RightsService: Sendable {
     /// The search for stranded rights ends after about this many counters.
     static let examinedMax: Int = 10_000
@@ -32,16 +33,16 @@ public struct RightsService: Sendable {
         try await store.readers.perform { try survey() }
     }
 
-    /// Lets this site sell the share of a server that is switched off, until that server returns.
+    /// Lets this site use the rights of a server that is switched off, until that server returns.
     ///
-    /// Stock is sold twice if that server is running, or made sales that no neighbour has.
+    /// Rights can be used twice if that server is running, or no neighbour has its last decrements.
     ///
     /// - Parameter server: `NAME`, `SITE/NAME` or the node ID.
     @discardableResult
     public func release(_ server: String) async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {
             // Also cancel any earlier release of this server's own rights. Otherwise two servers
-            // that died in turn would both be released, and nobody could use their shares.
+            // that died in turn would both be released, and nobody could use their rights.
             let request: WriteRequest = try store.rights.request(
                 releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
             _ = try await writer.write(request)
@@ -49,9 +50,9 @@ public struct RightsService: Sendable {
         }
     }
 
-    /// Lets this server sell with a floor although no peer has confirmed its counters.
+    /// Lets a new or restored server use its rights before a peer has confirmed its counters.
     ///
-    /// Whatever was sold after its backup or copy was made can be sold again.
+    /// Rights that the server used after its backup or copy was made can then be used again.
     @discardableResult
     public func resume() async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {

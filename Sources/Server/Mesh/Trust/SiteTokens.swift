@@ -8,7 +8,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// The API tokens of a site's apps, which its servers share as records.
+/// The API tokens of a site's apps, which its servers share as records. A *session* is the token of
+/// a phone that was paired with the console, and its *parent* is the token that paired it.
 struct SiteTokens {
     typealias Entry = (token: AppToken, author: NodeID)
 
@@ -21,7 +22,7 @@ struct SiteTokens {
         let issued: [String: UInt64]
         /// The number of token records, including those of expired and revoked tokens.
         let recordCount: Int
-        /// Authors whose certificate covers this server's grants. Certificates only accumulate.
+        /// The authors that passed `isTrusted`. That stays true, because certificates are kept.
         let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
 
         init(

@@ -9,9 +9,9 @@ enum StoreImport {
         try TablePart.forEach(in: folder) { try insert($0, in: transaction) }
         let store: SQL = transaction.store
         transaction.queue("UPDATE holdfast.store SET holder = NULL WHERE store = \(store)")
-        // Drop two metadata entries, because the original store may have run on after the backup.
-        // With a stale `HistoryGaps` (missing counter history), a duplicate increment could be
-        // cancelled twice. With a stale `SeriesAllocator`, receipt numbers could be issued twice.
+        // The original store may have run on after the backup, so drop two rows of the metadata
+        // table `mark`. With a stale `HistoryGaps`, a counter could be corrected twice for one
+        // duplicated increment. With a stale `SeriesAllocator`, receipt numbers could be repeated.
         transaction.queue(
             """
             DELETE FROM holdfast.mark

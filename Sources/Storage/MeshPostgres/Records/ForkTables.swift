@@ -5,8 +5,10 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Stores what is known about forks, in which an author signed two commits for one sequence number:
-/// the conflicting headers (evidence), and the commits that lost (losers), named by their hash.
+/// Stores what is known about forks, in which an author signed two commits for one sequence number.
+/// The table `evidence` holds the conflicting headers. Only one of the commits stays in the log.
+/// The table `loser` keeps the other under its hash (`name`), so that its author can write the
+/// records again. A row without `bytes` marks a record that this node has already rewritten.
 struct ForkTables {
     let session: Session
 

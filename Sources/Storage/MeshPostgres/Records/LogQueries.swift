@@ -6,7 +6,9 @@ internal import MeshReplication
 internal import MeshRules
 
 /// Reads the heads of logs, and the signed headers that prove forks. The column `author` holds a
-/// 32-byte node ID and an 8-byte little-endian writer generation. Each generation has its own log.
+/// 32-byte node ID and an 8-byte little-endian writer generation. Each generation has its own log,
+/// whose last sequence number is its `frontier`. The table `batch` holds commits, and `hole` lists
+/// the records that were lost to corruption.
 struct LogQueries {
     struct End {
         let log: LogName
@@ -17,7 +19,8 @@ struct LogQueries {
 
     let session: Session
 
-    /// Matches the logs that summarise earlier logs: their generation has the top 16 bits set.
+    /// Matches summaries: logs that only list earlier logs of their node, so that those can be
+    /// deleted. A summary's generation has the top 16 bits set, which are bytes 39 and 40.
     static let isSummary: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
 
     /// Selects from the logs `l` that match a condition.

@@ -242,7 +242,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
     }
 
-    /// Starts or ends the `Overlay` as long snapshots come and go. Call about once a second.
+    /// Keeps the `Overlay` active while any database session holds an old snapshot. PostgreSQL then
+    /// cannot prune old row versions, so frequently updated values move to separate overlay rows.
+    /// Call about once a second.
     func adaptToSnapshots() throws {
         guard availability == .available, writer.withLock({ $0.overlay.isCheckDue }) else { return }
         let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }
@@ -251,7 +253,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    /// Merges the `Overlay`, and begins a new one if `isActive`. Calls must not overlap.
+    /// Merges the overlay into its tables, and restarts it if `isActive`. Calls must not overlap.
     package func resetOverlay(isActive: Bool) throws {
         if isActive { overlayGate.requireJoin() }
         try writer.withLock { writer in

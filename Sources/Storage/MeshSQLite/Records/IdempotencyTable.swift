@@ -7,8 +7,9 @@ internal import MeshStore
 
 /// Stores responses by idempotency key (the column `name`), with an index in memory.
 ///
-/// Keys are random, so an index on disk would cost a page write for each. This server's rows are
-/// numbered up from 1, and its neighbours' down from -1, so that neither kind evicts the other.
+/// Keys are random, so an index on disk would cost a page write for each. Requests that this server
+/// applied are numbered up from 1. Those that other servers of its site (neighbours) applied are
+/// numbered down from -1, so that neither kind evicts the other.
 ///
 /// The index learns of a row when its transaction has committed. It may also list rows that are
 /// gone, because every lookup compares the key in the row.
@@ -94,7 +95,7 @@ final class IdempotencyTable {
         try load(db)
         var numbers: [Int64] = index?.candidates(for: RowNumberIndex.hash(key)) ?? []
         if let row = pending[key] { numbers = [row.number] }
-        // A rebuild can salvage a row beside the newer one that replaced it.
+        // Try the newest row first: rebuilding a corrupt database can bring back a replaced one.
         if numbers.count > 1 { numbers.sort { $0.magnitude > $1.magnitude } }
         for number in numbers {
             let found: IdempotencyEntry?? = try db.first(

@@ -2,7 +2,8 @@
 
 internal import MeshSQL
 
-/// Ranges of consecutive keys whose live records are all tombstones. A list skips each in one seek.
+/// Stores *runs*: ranges of consecutive deleted keys, which a key listing skips in one seek. A key
+/// is deleted if all its live records (not superseded, so `gone IS NULL`) are tombstones.
 ///
 /// A run never covers a key that holds a value, and it starts and ends at keys that exist. A
 /// missing run only costs time, so the table is derived data outside the schema version: an older

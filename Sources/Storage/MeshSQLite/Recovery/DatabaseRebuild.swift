@@ -69,8 +69,9 @@ struct DatabaseRebuild {
         return (expected, corruptItems)
     }
 
-    /// Lets the rules restore proofs, re-sign this server's lost commits and reapply revocations.
-    /// Opening the store also refuses a database of another node or under another storage key.
+    /// Opens the new database as a `Store`, whose usual repairs restore Merkle proofs, re-sign this
+    /// server's lost commits and reapply revocations. Opening it also refuses a database of another
+    /// node or under another storage key.
     private func repair(_ corruptItems: [CorruptItem]) throws -> RuleCounts {
         let records = try SQLiteRecords(
             path: target, trust: makeTrust(), cipher: cipher, hasThread: host.hasThread)
@@ -78,7 +79,7 @@ struct DatabaseRebuild {
             records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
             cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
-        // Restores the first and last commit of each log from their second copies.
+        // The first and last commit of each log are stored twice. This restores a lost copy.
         _ = try records.inspect(after: .beginning, limit: 0)
         for start in stride(from: 0, to: corruptItems.count, by: Self.repairBatch) {
             store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairBatch)))

@@ -12,7 +12,8 @@ struct StoredLedger {
 
     init(of scope: Scope, in snapshot: any RecordSnapshot) throws {
         metadataKey = "ledger/\(scope)"
-        // A corrupt ledger counts as absent, and the next sweep fills it from the lists.
+        // A corrupt ledger counts as absent. The next purge rebuilds it from the centre's purge
+        // lists, which name the records that every replica removes.
         saved =
             try snapshot.metadata(metadataKey).flatMap { try? PurgeLedger(decoding: $0) }
             ?? PurgeLedger()

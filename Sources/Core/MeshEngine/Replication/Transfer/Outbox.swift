@@ -3,7 +3,8 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Queues the streams of commits for one peer. The store reads one chunk of one stream at a time.
+/// Queues the streams for one peer. A stream describes commits to send, such as the tail of a log.
+/// The store reads one chunk of one stream at a time.
 struct Outbox {
     private enum Phase {
         case idle, reading
@@ -39,14 +40,14 @@ struct Outbox {
         }
     }
 
-    /// Gives the next turn to the first scope that has credit, and returns whether there is one.
+    /// Gives the next turn to the first scope with flow-control credit; false if none has any.
     mutating func prefer(_ hasCredit: (Scope?) -> Bool) -> Bool {
         guard let index = turns.firstIndex(where: hasCredit) else { return false }
         turns.insert(turns.remove(at: index), at: 0)
         return true
     }
 
-    /// Dequeues the next stream to read, and drops those before it that the peer may not have.
+    /// Dequeues the next stream to read, and drops any before it for which `isRefused` is true.
     ///
     /// - Returns: the stream, which is nil during a read or if none is queued, and the number
     ///   dropped.
