@@ -35,7 +35,8 @@ struct LocalRules: Sendable {
             rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
             connectivity,
             channels.compactMap { $0.issue(of: name) },
-            waits, reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
+            availabilityIssues,
+            reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
             standbys, backup,
             // A failed disk explains whatever clients experience.
             canProgress ? facts.clients.issues(of: name, at: facts.now) : [],
@@ -106,7 +107,7 @@ struct LocalRules: Sendable {
 
     /// Reports when part of a bounded counter is reserved for an unreachable server ("stranded"),
     /// and when `/readyz` has failed for a long time although no fault explains it.
-    private var waits: [HealthIssue] {
+    private var availabilityIssues: [HealthIssue] {
         var issues: [HealthIssue] =
             facts.hasStrandedRights ? [HealthIssue(.stockStranded, name)] : []
         if let (reason, since) = facts.notReady, facts.now.since(since) >= Self.unreadyLimit,

@@ -29,16 +29,16 @@ package struct SiteHealth: Sendable {
         let members = members.sorted { $0.status.name < $1.status.name }
         servers = members.map(\.status)
         var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
-        let gone = servers.filter { $0.state == .away }
+        let unreachable = servers.filter { $0.state == .away }
         // A site without servers counts as offline only if its last server was revoked.
         let isClosed: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
-        if gone.count == servers.count, !isClosed {
-            (verdict, inVerdictFor) = (.dark, gone.compactMap(\.inStateFor).min())
+        if unreachable.count == servers.count, !isClosed {
+            (verdict, inVerdictFor) = (.dark, unreachable.compactMap(\.inStateFor).min())
             // Report the outage once, but keep the issues that say why a server is unreachable.
             let first = all.first
             all.removeAll { $0.code == .away && $0.text(.reason) == nil && $0 != first }
-        } else if !gone.isEmpty {
-            (verdict, inVerdictFor) = (.partly, gone.compactMap(\.inStateFor).max())
+        } else if !unreachable.isEmpty {
+            (verdict, inVerdictFor) = (.partly, unreachable.compactMap(\.inStateFor).max())
         } else {
             inVerdictFor = nil
             verdict =

@@ -37,9 +37,9 @@ final class ResponseCache: Sendable {
 
         func isUsable(within limit: Duration) -> Bool {
             let costs = entries.values.compactMap(\.cost)
-            let justified =
+            let reusePeriod =
                 costs.count < entries.count ? limit : costs.reduce(.zero, +) * reuseFactor
-            return .now - began < min(limit, justified)
+            return .now - began < min(limit, reusePeriod)
         }
     }
 

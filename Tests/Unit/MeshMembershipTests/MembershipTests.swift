@@ -47,7 +47,7 @@ import Testing
             var site = VirtualSite(seed: seed)
             site.add(6)
             site.linkAll()
-            site.dials = false
+            site.dialsPeriodically = false
             for pair in site.links.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
                 site.unlink(pair)
             }
@@ -208,7 +208,7 @@ import Testing
         site.add(1, site: "hq", isCentral: true)
         site.add(3, site: "s1")
         site.add(2, site: "s2")
-        site.dials = false
+        site.dialsPeriodically = false
         for pair in [[1, 2], [1, 3], [2, 3], [4, 5], [0, 1], [0, 4]] { site.link(pair[0], pair[1]) }
         site.run(.seconds(5))
         // The centre is linked with one server of each site, and knows of all.
@@ -229,7 +229,7 @@ import Testing
 
     @Test func `track the centre through successive gateways in a large site`() {
         var site = VirtualSite(seed: 11)
-        site.dials = false
+        site.dialsPeriodically = false
         site.add(1, site: "hq", isCentral: true)
         site.add(14, site: "s1")
         // The members form a ring, so most learn of the centre only through their neighbours.

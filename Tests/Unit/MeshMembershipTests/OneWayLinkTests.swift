@@ -48,7 +48,7 @@ import Testing
         site.add(2)
         site.linkAll()
         site.run(.seconds(10))
-        site.dials = false
+        site.dialsPeriodically = false
         if !isMemberUp { site.blockInbound(1) }
         let (member, now) = (site.id(1), site.now)
         site.hosts[0].machine.unlinked(member, isOrderly: false, wasSilent: true, now: now)
@@ -62,7 +62,7 @@ import Testing
         site.add(2)
         site.linkAll()
         site.run(.seconds(10))
-        site.dials = false
+        site.dialsPeriodically = false
         for host in 0...1 { site.hosts[host].isPaused = true }
         site.run(.seconds(600))
         let (member, now) = (site.id(1), site.now)
@@ -86,7 +86,7 @@ import Testing
             states.insert(site.state(of: 1, at: 0))
         }
         #expect(states == [.away])
-        site.dials = false
+        site.dialsPeriodically = false
         site.heal()
         site.run(.seconds(60))
         #expect(site.state(of: 1, at: 0) == .alive && site.state(of: 0, at: 1) == .alive)

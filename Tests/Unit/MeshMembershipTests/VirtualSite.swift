@@ -44,7 +44,7 @@ struct VirtualSite {
     var suspicions = 0
     /// How often a running member was declared away.
     var falseAways = 0
-    var dials = true
+    var dialsPeriodically = true
     /// The pairs of hosts that cannot reach each other.
     var broken: Set<[Int]> = []
     private var blocks: (Int, Int) -> Bool = { _, _ in false }
@@ -172,7 +172,7 @@ struct VirtualSite {
         while now < end {
             now = now.advanced(by: Self.step)
             deliver()
-            if dials, now.nanoseconds % 2_000_000_000 == 0 { dial() }
+            if dialsPeriodically, now.nanoseconds % 2_000_000_000 == 0 { dial() }
             for host in hosts.indices where hosts[host].isUp && !hosts[host].isPaused {
                 hosts[host].machine.tick(now)
                 perform(host)

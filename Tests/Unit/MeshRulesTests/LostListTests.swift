@@ -98,13 +98,13 @@ import Testing
     }
 
     /// The number of claims that `shop` holds.
-    private func claims() throws -> Int {
+    private func claimCount() throws -> Int {
         try shop.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
     }
 
     /// Writes a cart and an order, deletes the cart, and purges both while `stale` is offline.
     /// Afterwards `stale` still has both, and no other server has a row or a tombstone for either.
-    private func collect() async throws {
+    private func purgeWithoutStale() async throws {
         for scope in [carts, orders] { _ = try await shop.put(scope, "k", "x") }
         try await settle(first, shop, stale)
         try await shop.delete(carts, "k")
@@ -120,12 +120,12 @@ import Testing
                 try [second, shop, stale].map { try $0.text(scope, "k") } == [value, value, value])
             #expect(try Set([second, shop, stale].map { try $0.root(of: scope) }).count == 1)
         }
-        #expect(try claims() == 0)
+        #expect(try claimCount() == 0)
     }
 
     @Test(arguments: [false, true])
     func `are written again for a site that has verified them`(hasSeenLists: Bool) async throws {
-        try await collect()
+        try await purgeWithoutStale()
         if hasSeenLists { try await settle(second, shop) }
         try await revokeFirst(at: second, shop)
         for _ in 0..<2 { try await settle(after: 60, second, shop) }
@@ -134,7 +134,7 @@ import Testing
     }
 
     @Test func `stay in force at a site without a centre, also after a restart`() async throws {
-        try await collect()
+        try await purgeWithoutStale()
         try await revokeFirst(at: shop)
         _ = try await stale.reconcile(with: shop)
         #expect(try shop.text(carts, "k") == nil)
@@ -149,7 +149,7 @@ import Testing
 
     /// This is an exception in the manual's guarantees.
     @Test func `let a purged value return if it reaches a new centre first`() async throws {
-        try await collect()
+        try await purgeWithoutStale()
         try await revokeFirst(at: second, shop)
         try await settle(second, stale)
         for _ in 0..<4 { try await settle(after: 60, second, shop, stale) }
@@ -182,7 +182,7 @@ import Testing
     }
 
     @Test func `do not hide future records that a forged list named`() async throws {
-        try await collect()
+        try await purgeWithoutStale()
         for days: UInt64 in [0, 31] { try await settle(after: days * day, second, shop, stale) }
         let last = try #require(await shop.put(carts, "other", "x").dot)
         try await forge(Dot(author: last.author, sequence: last.sequence + 1))
@@ -209,13 +209,13 @@ import Testing
     }
 
     @Test func `are written again although another claim overflows its list`() async throws {
-        try await collect()
+        try await purgeWithoutStale()
         try await revokeFirst(at: second, shop)
         try await settle(second, shop)
         try await settle(after: 60, shop)
         _ = try await shop.reconcile(with: second)
         // There is one claim for the carts and one for the orders.
-        #expect(try claims() == 2)
+        #expect(try claimCount() == 2)
 
         // Fill the carts' list to its size limit with invented writer generations of `shop`, at
         // about 11 bytes each. The claim for the carts then does not fit, and stays unanswered.
@@ -244,13 +244,13 @@ import Testing
         query.wantsTotal = true
         _ = try await shop.put(carts, "k", "x")
         #expect(try index.execute(query, timeout: .seconds(600)).total == 1)
-        try await collect()
+        try await purgeWithoutStale()
         try await settle(after: 31 * day, first, shop)
         #expect(try index.execute(query, timeout: .seconds(600)).total == 0)
     }
 
     @Test func `bring no expired entry back when the retention period is extended`() async throws {
-        try await collect()
+        try await purgeWithoutStale()
         try await define("orders", .log, "1000d")
         try await settle(second, shop, stale)
         try expectValue(nil, in: orders)

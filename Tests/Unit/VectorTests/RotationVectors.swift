@@ -10,13 +10,13 @@ import MeshTrust
 /// that it accepts and refuses, and changes of the mesh secret.
 enum RotationVectors {
     /// The new enrol key. An enrol key signs the tickets with which servers join.
-    private static let other = TestMesh.key(90, 1)
+    private static let newEnrolKey = TestMesh.key(90, 1)
 
     /// The rotated root document, whose allowlist keeps the mesh's first ticket valid.
     static func second(_ mesh: TestMesh) throws -> RootDocument {
         let listed = TestMesh.copy(of: mesh).identity("till").certificate.ticket
         return try mesh.rotated(
-            enrol: [other], allowlist: [Allowlist.entry(of: listed.body, for: .ticket)])
+            enrol: [newEnrolKey], allowlist: [Allowlist.entry(of: listed.body, for: .ticket)])
     }
 
     static func write(_ mesh: TestMesh, _ listed: Certificate) throws {
@@ -72,7 +72,7 @@ enum RotationVectors {
         changed[changed.count - 1] ^= 1
         try vector("secret", "bad-signature", refused(.badSignature("mesh secret")), changed)
             .write("The same with its last bit changed.")
-        let foreign = SecretDocument(change.secret, key: other, mesh: mesh.root.meshID)
+        let foreign = SecretDocument(change.secret, key: newEnrolKey, mesh: mesh.root.meshID)
         try vector("secret", "unknown-key", refused(.unknownEnrolKey), foreign.encoded).write(
             "The same by a key that the root document does not name.")
     }

@@ -52,9 +52,9 @@ struct RevocationSigner {
         // Cancelling its tickets prevents anybody from joining with a copy.
         let tickets = Set(target.map(\.ticket.serial)).prefix(Revocation.serialsMax)
         let serials = keepsTicket ? [] : Array(tickets)
-        return Revocation.parts(of: cutoffs, reason: reason).map { share in
+        return Revocation.parts(of: cutoffs, reason: reason).map { part in
             Revocation(
-                of: node, created: now, reason: reason, span: share.span, cutoffs: share.cutoffs,
+                of: node, created: now, reason: reason, span: part.span, cutoffs: part.cutoffs,
                 serials: serials, key: key, mesh: mesh)
         }
     }

@@ -48,7 +48,7 @@ struct RightsHolders {
     private mutating func refresh(
         _ site: String, membership: Membership, names: NameHolders, _ out: inout Output
     ) {
-        var dated: [(serial: [UInt8], server: RightsDirectory.Server)] = []
+        var bySerial: [(serial: [UInt8], server: RightsDirectory.Server)] = []
         for node in sites[site] ?? [] {
             let server: RightsDirectory.Server
             if node == own.node {
@@ -60,13 +60,13 @@ struct RightsHolders {
                 continue
             }
             let serial: [UInt8]? = names.serial(of: node)
-            if serial != nil || server.state == .former { dated.append((serial ?? [], server)) }
+            if serial != nil || server.state == .former { bySerial.append((serial ?? [], server)) }
         }
-        dated.sort {
+        bySerial.sort {
             $0.serial == $1.serial
                 ? $0.server.node < $1.server.node : $0.serial.lexicographicallyPrecedes($1.serial)
         }
-        let servers: [RightsDirectory.Server] = dated.map(\.server)
+        let servers: [RightsDirectory.Server] = bySerial.map(\.server)
         if servers != directory.servers(of: site) { publish(.site(site, servers), &out) }
     }
 
@@ -92,11 +92,11 @@ struct RightsHolders {
         }
         // End a release once the returned server has all claims: it is in sync with this server,
         // which is in sync with the heir. The heir may run too old a version to end it itself.
-        func hasSuccessorsClaims() -> Bool {
-            guard let successor = directory.heir, successor.node != own.node else { return true }
-            return successor.state == .alive && links.link(to: successor.node).map(isInSync) == true
+        func hasClaimsOfHeir() -> Bool {
+            guard let heir = directory.heir, heir.node != own.node else { return true }
+            return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
         }
-        for node in directory.released.sorted() where hasSuccessorsClaims() {
+        for node in directory.released.sorted() where hasClaimsOfHeir() {
             if let link = links.link(to: node), isInSync(link) {
                 out.request(.endRightsRelease(node))
             }

@@ -50,7 +50,7 @@ package struct RightsHandover: Sendable {
         return directory.shares.compactMap { share in
             guard share.holder == own else {
                 guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own,
-                    hasPeersSales
+                    isCaughtUpWithPeers
                 else { return nil }
                 return move(share, to: own, step: Self.takeoverStep)
             }
@@ -117,11 +117,11 @@ package struct RightsHandover: Sendable {
             return giver.isCaughtUp ? acceptance : nil
         }
         if !isLost(share.giver) { acceptance.condition = .caughtUpExactly }
-        return hasPeersSales ? acceptance : nil
+        return isCaughtUpWithPeers ? acceptance : nil
     }
 
     /// Whether this server has caught up with its peers, which may know an absent holder's sales.
-    private var hasPeersSales: Bool {
+    private var isCaughtUpWithPeers: Bool {
         !directory.isAwaitingLastSales && peers.values.allSatisfy(\.isCaughtUp)
     }
 

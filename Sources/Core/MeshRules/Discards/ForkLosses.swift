@@ -96,17 +96,17 @@ struct ForkLosses {
         _ log: LogName, _ context: RuleContext, now: UInt64, in work: inout Workspace
     ) {
         var reader: WireReader = WireReader(work.metadata(Self.metadataKey(of: log)) ?? [])
-        let found: UInt64 = (try? reader.varint()) ?? now
+        let forkFound: UInt64 = (try? reader.varint()) ?? now
         var archived: Set<UInt64> = []
         while let sequence = try? reader.varint() { archived.insert(sequence) }
         let lost: [HeldVersion] = suspects[log, default: []].filter {
-            Self.isLost($0, of: log, forkFound: found, in: work)
+            Self.isLost($0, of: log, forkFound: forkFound, in: work)
                 && archived.insert($0.dot.sequence).inserted
         }
         guard !lost.isEmpty || work.metadata(Self.metadataKey(of: log)) == nil else { return }
         DiscardArchive.add(lost, of: log.scope, context: context, in: &work)
         var writer: WireWriter = WireWriter()
-        for number in [found] + archived.sorted() { writer.varint(number) }
+        for number in [forkFound] + archived.sorted() { writer.varint(number) }
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }
 

@@ -87,11 +87,11 @@ struct RecordRewriter {
         }
         // Dots from the fork on are ambiguous. An unproven record also covers its own old dot, in
         // case the original returns with its proof.
-        let certain: UInt64 =
+        let lastUnambiguous: UInt64 =
             lost.isUnproven
             ? min(lost.origin.sequence, (head.forksAt ?? .max) - 1)
             : min(lost.origin.sequence, head.forksAt ?? 1) - 1
-        if certain > 0 { seen.append(Dot(author: author, sequence: certain)) }
+        if lastUnambiguous > 0 { seen.append(Dot(author: author, sequence: lastUnambiguous)) }
         return Context(seen).truncated(keeping: Set(lost.record.context.dots))
     }
 }

@@ -87,19 +87,22 @@ package struct TombstonePlan: PurgePlan {
         var collected: Set<RecordKey> = []
         // A tombstone also supersedes records in a log's lineage: the node's earlier logs, which
         // that log continues. This caches whether `isKnown` holds for all of those logs.
-        var lineages: [Author: Bool] = [:]
+        var isLineageKnown: [Author: Bool] = [:]
         for (key, (tombstones, ends)) in deleted {
-            for end in ends where lineages[end.author] == nil {
-                lineages[end.author] = generations.ancestors(of: end.author).allSatisfy(isKnown)
+            for end in ends where isLineageKnown[end.author] == nil {
+                isLineageKnown[end.author] = generations.ancestors(of: end.author).allSatisfy(
+                    isKnown)
             }
-            guard ends.allSatisfy({ isKnown($0) && lineages[$0.author] == true }) else { continue }
+            guard ends.allSatisfy({ isKnown($0) && isLineageKnown[$0.author] == true }) else {
+                continue
+            }
             collected.insert(key)
             for end in ends { bounds[end.author] = max(bounds[end.author] ?? 0, end.sequence) }
             for dot in tombstones {
                 extra[dot.author, default: []].append(dot.sequence...dot.sequence)
             }
         }
-        for end in lineages.filter(\.value).keys.flatMap(generations.ancestors) {
+        for end in isLineageKnown.filter(\.value).keys.flatMap(generations.ancestors) {
             bounds[end.author] = max(bounds[end.author] ?? 0, end.sequence)
         }
         for (key, dot) in recent where collected.contains(key) {

@@ -16,7 +16,7 @@ package struct CutoffPlan {
     /// All logs of the revoked node in this scope, one for each writer generation.
     private let family: LogFamily
     private let since: UInt64?
-    private var through: UInt64
+    private var lastValid: UInt64
     private var hasRecords = false
 
     /// Returns nil for a log of signed documents, which survive their author's revocation.
@@ -26,18 +26,18 @@ package struct CutoffPlan {
     package init?(of log: LogName, frontier: UInt64, family: LogFamily, since: UInt64?) {
         if DocumentAdmission.appliesTo(log.scope) { return nil }
         (self.log, self.frontier, self.family, self.since) = (log, frontier, family, since)
-        through = frontier
+        lastValid = frontier
     }
 
     /// Whether later commits change nothing.
-    package var isDecided: Bool { since == nil ? hasRecords : through < frontier }
+    package var isDecided: Bool { since == nil ? hasRecords : lastValid < frontier }
 
     /// Adds the next commit with its stored records. Include superseded records, since the
     /// revocation may make them live again.
     package mutating func add(_ header: CommitHeader, records: [Record]) {
         if !records.isEmpty { hasRecords = true }
         if let since, records.contains(where: { Self.time(of: $0).milliseconds >= since }) {
-            through = min(through, header.first - 1)
+            lastValid = min(lastValid, header.first - 1)
         }
     }
 
@@ -61,7 +61,7 @@ package struct CutoffPlan {
         let listHashes = lists.map(Inventory.name)
         return (
             Revocation.Cutoff(
-                scope: log.scope, generation: generation, through: through, lists: listHashes),
+                scope: log.scope, generation: generation, through: lastValid, lists: listHashes),
             lists
         )
     }
@@ -75,9 +75,9 @@ package struct CutoffPlan {
         else { return false }
         // A gap of one record is harmless: it is one commit, whose hash is `next.previous`.
         let hasGap = zip(chain, chain.dropFirst()).contains { header, next in
-            header.last < through && next.first > header.last + 2
+            header.last < lastValid && next.first > header.last + 2
         }
-        return through == frontier || !hasGap
+        return lastValid == frontier || !hasGap
     }
 
     /// Encodes the inventory. It includes the headers that prove forks, and the commits known only
@@ -85,8 +85,8 @@ package struct CutoffPlan {
     private func inventoryLists(of headers: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
         var valid: [Digest] = []
         for header in headers.chain + headers.evidence.map(\.header) {
-            if header.first <= through + 1, header.first > 1 { valid.append(header.previous) }
-            if header.last <= through { valid.append(header.id(in: mesh)) }
+            if header.first <= lastValid + 1, header.first > 1 { valid.append(header.previous) }
+            if header.last <= lastValid { valid.append(header.id(in: mesh)) }
         }
         var seen: Set<Digest> = []
         return Inventory.lists(of: valid.filter { seen.insert($0).inserted })

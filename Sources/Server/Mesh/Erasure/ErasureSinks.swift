@@ -37,20 +37,20 @@ final class ErasureSinks {
         // Search the bridges' state namespaces. A sink never exports its own state namespace.
         for namespace in try ConnectorRecord.namespaces(in: store)
         where namespace != scope.namespace {
-            let home = Scope(namespace: namespace, audience: .site(site))
-            for sink in try sinks(in: home) {
+            let stateScope = Scope(namespace: namespace, audience: .site(site))
+            for sink in try sinks(in: stateScope) {
                 guard let waiting = Self.stateWithoutReceipt(of: sink.status, for: scope) else {
                     continue
                 }
                 var holder = Holder(
                     name: "\(site)/\(sink.bridge)/\(sink.connector)",
                     stateIfUnconfirmed: isServed ? waiting : .former)
-                if var receipt = try receipt(of: sink, for: scope, in: home) {
+                if var receipt = try receipt(of: sink, for: scope, in: stateScope) {
                     let unsent: Int = receipt.compare(with: erasures).count
                     holder.confirmed = Set(erasures.ids.dropFirst(unsent))
                 }
                 // Read refusals last. A bridge writes them before the receipt, so none is missed.
-                holder.refused = try refusals(of: sink, in: home)
+                holder.refused = try refusals(of: sink, in: stateScope)
                 holders.append(holder)
             }
         }
@@ -70,27 +70,27 @@ final class ErasureSinks {
     }
 
     /// A standby connector is left out if another bridge runs the active one.
-    private func sinks(in home: Scope) throws -> [ConnectorRecord] {
-        if let known = sinks[home] { return known }
-        let all: [ConnectorRecord] = try ConnectorRecord.all(in: home, of: store)
+    private func sinks(in stateScope: Scope) throws -> [ConnectorRecord] {
+        if let known = sinks[stateScope] { return known }
+        let all: [ConnectorRecord] = try ConnectorRecord.all(in: stateScope, of: store)
             .filter { !$0.isSecondary && $0.status?.direction != .source }
         let active = Set(all.filter { $0.status?.state != .standby }.map(\.connector))
         let found = all.filter { $0.status?.state != .standby || !active.contains($0.connector) }
-        sinks[home] = found
+        sinks[stateScope] = found
         return found
     }
 
-    private func receipt(of sink: ConnectorRecord, for scope: Scope, in home: Scope) throws
+    private func receipt(of sink: ConnectorRecord, for scope: Scope, in stateScope: Scope) throws
         -> ErasureProgress?
     {
         let prefix = ConnectorErasures.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
-        return try store.get(RecordKey(prefix + scope.description), in: home)?.versions.first
+        return try store.get(RecordKey(prefix + scope.description), in: stateScope)?.versions.first
             .flatMap { ErasureProgress(String(decoding: $0.record.body, as: UTF8.self)) }
     }
 
-    private func refusals(of sink: ConnectorRecord, in home: Scope) throws -> Set<String> {
+    private func refusals(of sink: ConnectorRecord, in stateScope: Scope) throws -> Set<String> {
         let prefix: String = ConnectorErasures.refusalPrefix(connector: sink.connector)
-        let states = try store.list(home, prefix: Array(prefix.utf8), after: nil, limit: .max)
+        let states = try store.list(stateScope, prefix: Array(prefix.utf8), after: nil, limit: .max)
         return Set(
             states.map { String($0.key.description.dropFirst(prefix.count).prefix { $0 != "/" }) })
     }

@@ -34,7 +34,7 @@ package final class ClientMonitor: Sendable {
     private let store: StoreReader
     private let disk: DiskMonitor
     private let clock: NodeClock
-    private let tallies: Atomic<Int> = Atomic(0)
+    private let intervalNumber: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestTally> = Mutex(RequestTally())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
@@ -56,7 +56,7 @@ package final class ClientMonitor: Sendable {
     }
 
     /// The number of the current counting interval.
-    package var period: Int { tallies.load(ordering: .relaxed) }
+    package var period: Int { intervalNumber.load(ordering: .relaxed) }
 
     package func count(
         _ caller: Caller, at host: String, isWrite: Bool, failure: Failure?, times: Int = 1
@@ -93,7 +93,7 @@ package final class ClientMonitor: Sendable {
     func run() async {
         while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
             let ended: RequestTally = tally.withLock { exchange(&$0, with: RequestTally()) }
-            tallies.wrappingAdd(1, ordering: .relaxed)
+            intervalNumber.wrappingAdd(1, ordering: .relaxed)
             let hasHostFault: Bool = isHostFailing
             state.withLock { $0.requests.add(hasHostFault ? RequestTally() : ended, at: clock.now) }
             if !hasHostFault { store.attempt("read the expiry of tokens") { try readTokens() } }

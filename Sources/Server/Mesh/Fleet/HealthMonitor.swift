@@ -117,7 +117,7 @@ package struct HealthMonitor: Sendable {
                 }
                 // Stranded stock is the part of a bounded counter that an unavailable server holds.
                 store.attempt("look for stranded stock") {
-                    try facts.stock.step(in: store, now: clock.now)
+                    try facts.strandedStock.step(in: store, now: clock.now)
                 }
                 return facts
             }

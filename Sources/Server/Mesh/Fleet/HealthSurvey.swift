@@ -79,7 +79,7 @@ struct HealthSurvey: Sendable {
         }
         (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
         (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
-        facts.hasStrandedRights = stored.stock.isStranded
+        facts.hasStrandedRights = stored.strandedStock.isStranded
         facts.notReady = surveyor.monitor.unready
         facts.directory = surveyor.directory
         facts.clients = surveyor.clients.facts

@@ -15,7 +15,7 @@ struct StoredFacts: Sendable {
     var backup: BackupStatus?
     private(set) var incidents: IncidentScan = IncidentScan()
     var connectors = ConnectorScan()
-    var stock: StrandedStockScan = StrandedStockScan()
+    var strandedStock: StrandedStockScan = StrandedStockScan()
     /// Nil unless the store is in a database server.
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []
@@ -27,7 +27,7 @@ struct StoredFacts: Sendable {
     init(_ store: StoreReader, after last: StoredFacts) throws {
         certificates = try store.certificates.latest()
         connectors = last.connectors
-        stock = last.stock
+        strandedStock = last.strandedStock
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
         // Report forks (conflicting commits of one author) until an operator acknowledges them.

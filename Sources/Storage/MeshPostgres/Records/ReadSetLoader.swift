@@ -38,9 +38,9 @@ struct ReadSetLoader {
         // The second round trip: what the first results refer to.
         let wanted = reads.families.union(Self.families(namedBy: loaded.keys))
         let referenced = logs.families(wanted.filter { families[$0] == nil })
-        let rowless = reads.commits.keys.filter { reads.proofs[$0] == nil }
+        let commitsWithoutRows = reads.commits.keys.filter { reads.proofs[$0] == nil }
             .flatMap { loaded.commits[$0] ?? [] }
-        let withRows = records.withRows(rowless)
+        let withRows = records.withRows(commitsWithoutRows)
         let ranges = records.records(in: Self.recordSpans(reads, loaded))
         families.merge(try referenced.get()) { $1 }
         for name in wanted { loaded.families[name] = families[name] }

@@ -52,7 +52,7 @@ struct FamilyReader {
             ) { WriterGeneration($0.bits(0)) })
         try db.each(try query(in: scope), list: [.int(scope), .fixed(name.node)]) { row in
             let generation = WriterGeneration(row.bits(1))
-            heads[generation] = regularHead(
+            heads[generation] = intactHead(
                 row, of: generation, LogKey(scope: scope, author: row.int(0)))
             if heads[generation] == nil { irregular.insert(generation) }
             return true
@@ -75,7 +75,7 @@ struct FamilyReader {
     }
 
     /// Returns nil if the log has a hole, or if its head or its first commit is missing or corrupt.
-    private func regularHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
+    private func intactHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
         -> LogHead?
     {
         // Columns 2 to 6 are the head, 7 to 12 the first commit, and 13 is whether there is a hole.
