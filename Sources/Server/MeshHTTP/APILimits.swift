@@ -8,7 +8,8 @@ internal import MeshHTTPServer
 struct APILimits: Sendable {
     /// The total size of the bodies of all requests in progress.
     static let bodyBytes = 64 << 20
-    /// Each upload is charged 1 MiB, and one client may use half, so it can run 8 at once.
+    /// Each upload is charged 1 MiB, and one client may use half, so it can run 8 at once. That is
+    /// half of `ActiveUploads.countMax`.
     private static let streamedBytes: Int = 16 << 20
     /// File descriptors reserved for 2,048 peer links, the database, content downloads and the
     /// admin socket. At most half of the process's limit is reserved.

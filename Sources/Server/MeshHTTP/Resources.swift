@@ -7,6 +7,7 @@ internal import MeshTrust
 /// The resources of the API, one property each. A route's handler receives this value and calls
 /// its resource: `{ try $0.tokens.list($1) }`.
 final class Resources: Sendable {
+    /// The routes of each resource, in the order of matching.
     static let routes: [[Route]] = [
         QueryResource.routes, SQLResource.routes, SchemaResource.routes, IndexResource.routes,
         RecordResource.routes, WriteResource.routes, AcknowledgementResource.routes,

@@ -38,8 +38,9 @@ struct URLCheck: Sendable {
         guard let listen: Address = own.listen else { return nil }
         let urls: [String] = own.urls
         if urls.isEmpty {
-            // Listening only on loopback is a fault if this server replaces another, its peers are
-            // reachable, and the operator has probably forgotten to set `http.listen`.
+            // Listening only on loopback is a fault if this server replaces another, some server of
+            // its site advertises a reachable address, and the operator has probably forgotten to
+            // set `http.listen`.
             guard !configuration.isListenExplicit,
                 try site.urls().compactMap(Self.address).contains(where: {
                     OwnAddresses.isReachable($0.bareHost)

@@ -53,7 +53,8 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
-    /// Whether the feed has dropped removal entries after a position, which forces a rebuild.
+    /// Whether the feed has dropped removal entries after a position, which forces a rebuild. A
+    /// standby's feed throws instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     /// Serialises all changes to the index.

@@ -43,6 +43,7 @@ package struct ResultPage: Sendable {
 struct QueryRun {
     private typealias Address = (name: KeyName, entry: Int)
 
+    /// The most joined records that are shown with one record.
     private static let joinedMax = 50
     /// A page ends once its values exceed this.
     private static let bytesMax = 4 << 20

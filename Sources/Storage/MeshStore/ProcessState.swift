@@ -75,8 +75,8 @@ final class ProcessState: Sendable {
 
     func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
         let now = milliseconds
-        // These bits also yield the IDs of number series and of transfers between servers' counter
-        // quotas. They are drawn only now, so two copies of a virtual machine do not share them.
+        // These bits also yield the IDs of number series and of transfers of counter rights. They
+        // are drawn only now, so two copies of a virtual machine do not share them.
         let bits = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
         let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)

@@ -31,7 +31,7 @@ package enum StoreLimits {
     /// Unread records per log with which a feed consumer can resume at another server. A consumer
     /// that is further behind must list the records again.
     static let changesResumed = 10_000
-    /// Keys that a list loads in one read.
+    /// Keys that a list loads in one read, and so the most that it loads beyond its end.
     static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
     static let keysPerConflictScan = 20_000

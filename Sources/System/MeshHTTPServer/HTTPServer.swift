@@ -136,6 +136,7 @@ package final class HTTPServer: Sendable {
     private func prepare(_ channel: any Channel) throws {
         let pipeline = channel.pipeline.syncOperations
         // A client that stops reading (a pager, say) times out only if connections are limited.
+        // Otherwise it keeps nobody else out.
         let monitor = TransferMonitor(limitsResponses: connections != nil, onTimeout: onTimeout)
         try pipeline.addHandler(monitor)
         if let encryption { try pipeline.addHandler(try encryption()) }

@@ -83,7 +83,8 @@ final class ReplayCache: Sendable {
             let replaced: Entry? = state.entries.updateValue(entry, forKey: key)
             if replaced == nil { state.keys.append(key) }
             state.size += entry.size - (replaced?.size ?? 0)
-            // Evict at random. Oldest-first would always miss if a client cycles through keys.
+            // Evict at random. Oldest-first would always miss if a client cycles through more keys
+            // than fit.
             while state.size > Self.bytesMax, let victim = state.keys.indices.randomElement() {
                 state.keys.swapAt(victim, state.keys.count - 1)
                 state.size -= state.entries.removeValue(forKey: state.keys.removeLast())?.size ?? 0

@@ -101,7 +101,8 @@ extension FeedEvent {
             deleted = version?.record.kind != .put
             expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.endMilliseconds) }
             if state.hasExpired { removal = Removal.expired.rawValue }
-            // Without a version the merge kind is unknown. It cannot be `log`, so use `register`.
+            // Without a version the merge kind is unknown. A log entry is never sent as deleted, so
+            // `register` stands in.
             merge = (version?.merge ?? .register).name
             guard let version else { return }
             set(version.dot)

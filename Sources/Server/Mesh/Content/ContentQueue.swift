@@ -91,6 +91,7 @@ final class ContentQueue: Sendable {
     /// The bytes that have arrived of each release that peers are expected to send now.
     var downloads: [Digest: UInt64] { snapshot.withLock { $0.downloads } }
 
+    /// The keys appear in metrics, so they must stay stable.
     var counters: [String: UInt64] {
         let last = snapshot.withLock { $0 }
         var all = ["content_bytes_far": last.wanBytes, "content_bytes_near": last.lanBytes]

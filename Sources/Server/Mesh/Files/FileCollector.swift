@@ -129,7 +129,7 @@ struct FileCollector: Sendable {
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.collectors.contains(store.author.node) || isOverdue,
-            // A busy server is never exactly in sync, so being online long enough also counts.
+            // A busy server may never be found in sync, so being online long enough also counts.
             hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
         else { return }
         do {

@@ -38,7 +38,8 @@ struct Departure: Sendable {
                 writer.refuseWrites(true)
                 target = await name(of: try await handOver(isForced: isForced))
             }
-            // Mark the remote database for removal, unless it may hold the only copy of records.
+            // Mark this server's rows in the remote database for removal. After a forced departure
+            // they stay, because they may be the only copy of some records.
             if store.leased != nil { try directory.remoteStore.set(.removeStore, to: !isForced) }
             try directory.markLeft()
             // Record the departure in the database too, or a standby would bring this server back.

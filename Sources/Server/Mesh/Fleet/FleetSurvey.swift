@@ -17,7 +17,8 @@ struct FleetSurvey {
         let link: PeerStatus?
     }
 
-    /// A replaced server counts as still running if it was heard from within this period.
+    /// A replaced server's links come and go, so it counts as still running if it was heard from
+    /// within this period.
     private static let recentPeriod = Duration.seconds(60)
 
     private let surveyor: FleetSurveyor

@@ -28,7 +28,6 @@ struct IssueReporter: Sendable {
         let near: [Certificate] = stored.certificates.filter {
             $0.ticket.isCentral || $0.ticket.site == own.site
         }
-        // A central server reports issues only if it has a neighbour or another central server.
         if own.isCentral, near.count < 2 { return [] }
         let survey: HealthSurvey = await HealthSurvey(
             surveyor, stored: stored, current: content, certificates: near)

@@ -7,7 +7,7 @@ struct OutdatedPeers: Sendable {
     /// An entry expires after this time, because the server may by then be down for another reason.
     private static let lifetime: Duration = .seconds(3600)
 
-    /// Only members of the mesh get an entry, so an attacker cannot fill the cache.
+    /// The names come from signed tickets, so only a larger fleet reaches the capacity.
     private var entries: BoundedCache<String, (reason: String, last: Instant)> =
         BoundedCache(capacity: 65_536)
 

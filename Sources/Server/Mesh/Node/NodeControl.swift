@@ -18,7 +18,8 @@ package struct NodeControl: Sendable {
     package func syncNow() { engine.post(.syncNow) }
 
     /// Takes this node out of the mesh for good, after which `MeshNode.run` returns. The result
-    /// names the peer or shards that hold its records, and is nil if the departure was forced.
+    /// names the peer or shards that hold its records, and is nil if the departure had to be
+    /// forced.
     package func leave(isForced: Bool) async throws(MeshError) -> String? {
         try await departure.leave(isForced: isForced)
     }

@@ -5,8 +5,9 @@ internal import MeshEngine
 internal import MeshStore
 internal import MeshTransport
 
-/// Watches the lease that gives this process, and not a standby, the use of a database server. It
-/// closes all links while the lease is in doubt, and restarts the node once it is lost.
+/// Watches the lease that gives this process, and not a standby, the use of a store in a database
+/// server. It closes all links while a standby may have taken over, and restarts the node once the
+/// lease is lost.
 struct LeaseMonitor {
     private static let interval = Duration.milliseconds(250)
 

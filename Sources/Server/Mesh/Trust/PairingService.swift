@@ -11,8 +11,8 @@ internal import Synchronization
 /// the device exchanges for a read-only session token. Every method may read the database.
 ///
 /// A code exists only in this server's memory, or each replica could accept it once. A session's
-/// *parent* is the token that paired it. Its last grant only marks it as a session, and is left out
-/// of a `SessionView`.
+/// *parent* is the token that paired it. A session's last grant only marks it as a session, and is
+/// left out of a `SessionView`.
 package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
     private static let linkSecondsMax: Int = 900

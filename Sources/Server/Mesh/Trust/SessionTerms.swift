@@ -4,12 +4,13 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 
-/// The name, grants and expiry of the read-only session that an operator gives a paired device.
-/// They never exceed those of the operator's own token.
+/// The name, grants and expiry of the read-only session that an operator gives a paired device. The
+/// grants and the expiry never exceed those of the operator's own token.
 struct SessionTerms: Sendable {
     private static let defaultDays: Int = 30
     private static let daysMax: Int = 365
-    /// The lifetime of a session that the browser may not store, and will therefore soon lose.
+    /// The lifetime of a session that the browser may not store, and will therefore soon lose. Such
+    /// a session must not keep its slot for weeks.
     private static let transientMilliseconds: UInt64 = 12 * 3_600_000
     private static let labelBytesMax: Int = 48
     private static let adminGrants: [String] = ["_operator:r", "*:r", "_sql:r"]

@@ -49,7 +49,8 @@ struct GivenSetting {
         self.init(setting, value: value, origin: origin)
     }
 
-    /// Converts a list of names or addresses. Refuses an item that still contains list syntax.
+    /// Converts a list of names or addresses. Refuses an item that still contains list syntax,
+    /// because it would never match anything.
     init(_ setting: Setting, items: [String], origin: String) throws(SettingsError) {
         let items = items.map { $0.stripped }
         for item in items {

@@ -19,7 +19,8 @@ enum Placement: Sendable {
     case selected
     /// This server, because every shard has the data. Other shards may not forward the request.
     case replicated
-    /// This server responds for its own site if the request names none. `*` acts like `partial`.
+    /// This server responds for its default site if the request names none. The site `*` acts like
+    /// `partial`.
     case site
     /// The shard that owns the site of the scope in the path.
     case scope

@@ -114,7 +114,8 @@ struct SQLResource: Sendable {
         return bytes
     }
 
-    /// Encodes warnings as a JSON array in ASCII, up to the 3 KiB that proxies allow a header.
+    /// Encodes warnings as a JSON array in ASCII. It stops at about 3 KiB, because proxies limit
+    /// the size of a header.
     private static func header(of warnings: [FieldWarning]) -> String {
         var (items, size) = ([String](), 0)
         for warning in warnings {

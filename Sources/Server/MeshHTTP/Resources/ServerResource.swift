@@ -7,7 +7,7 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The routes that need no token: health probes, the site's server list and the browser client.
+/// Routes that need no token: health probes, the site's server list and the browser client.
 struct ServerResource: Sendable {
     private static let livenessTimeout = Duration.seconds(5)
 

@@ -4,8 +4,8 @@
 ///
 /// Below `indexesMax`, the first expensive query gets its index at once (`isEager`). Otherwise the
 /// steps that queries waste without an index are summed, and at a threshold that index replaces the
-/// least recently used one. Each replacement doubles the threshold, so that alternating queries
-/// cause few builds.
+/// least recently used one, unless that was used meanwhile. Each replacement doubles the threshold,
+/// up to a limit, so that alternating queries cause few builds.
 package struct CompositePolicy: Sendable {
     /// Each index adds one B-tree entry to each record.
     package static let indexesMax = 8

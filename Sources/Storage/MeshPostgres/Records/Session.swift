@@ -13,7 +13,8 @@ final class Session {
     let mesh: MeshID
     private let cipher: StorageCipher?
     var corruptItems: Set<CorruptItem> = []
-    /// Log heads and record counts that are newer than their table rows; nil if there are none.
+    /// Log heads and record counts that are newer than their table rows; nil if the store is known
+    /// to have none.
     var overlay: Overlay?
 
     init(_ transaction: Transaction, trust: TrustDirectory, cipher: StorageCipher?) {

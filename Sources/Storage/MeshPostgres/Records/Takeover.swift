@@ -6,7 +6,8 @@ internal import MeshStore
 
 /// Records the start of a new process, inside the transaction that takes the lease (the sole right
 /// to write). The column `term` counts takeovers, `seal` is the encryption key's ID, `life` the
-/// writer generation, `arrival` the change feed's end, and `epoch` the ID of that feed's history.
+/// writer generation, `arrival` an upper bound on the change feed's end, and `epoch` the ID of that
+/// feed's history.
 struct Takeover {
     let session: Session
     let node: NodeID

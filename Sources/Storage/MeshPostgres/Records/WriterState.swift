@@ -15,6 +15,7 @@ struct WriterState: Sendable {
     var undo: UndoLedger
     var families: [LogFamilyID: LogFamily] = [:]  // Cached log heads, by node and scope.
     /// The name prefix of `Overlay` rows, which hold often-updated values during a long snapshot.
+    /// It is nil while there is no overlay.
     var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()

@@ -11,7 +11,8 @@ internal import MeshTrust
 /// Stores what remains of a fork, in which an author signed two commits for one sequence number.
 /// The *evidence* is the signed headers that prove it, and the *loser* is the discarded commit.
 extension SQLiteChanges {
-    /// Adds headers to a log's evidence. Only the first conflicting pair and the furthest are kept.
+    /// Adds headers to a log's evidence. Only the first conflicting pair and the header with the
+    /// highest sequence number are kept.
     func addEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
         let key = try caches.makeKey(db, log)
         for entry in headers {

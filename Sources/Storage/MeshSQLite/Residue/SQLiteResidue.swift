@@ -34,7 +34,8 @@ struct SQLiteResidue: ResidueRemoval {
     }
 
     /// Sweeps from the last page to the first, because a vacuum moves pages towards the start with
-    /// their gaps. If a page is clean in the file, so are its newer copies in the log.
+    /// their gaps. If a page is clean in the file, so are its newer copies in the log, because they
+    /// descend from it.
     private func sweep(through last: Int) throws -> ResidueStep {
         var (suspects, number) = ([Int](), last)
         try records.withReader { db in

@@ -5,8 +5,9 @@ package import MeshRules
 
 /// Keeps a timer for each expiring key, and writes the tombstones that are due.
 ///
-/// It finds such keys in the change feed, which it reads after a start and whenever a transaction
-/// has changed a key's lifetime (TTL). The article `ExpiryFormat` has the design.
+/// It finds such keys in the change feed, which it reads from the saved position after a start, and
+/// whenever a transaction has changed a key's lifetime (TTL). The article `ExpiryFormat` has the
+/// design.
 package struct Expirer {
     private typealias Updates = [ExpiryQueue.ID: ExpiryQueue.Update]
 

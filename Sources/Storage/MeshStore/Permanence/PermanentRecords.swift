@@ -86,7 +86,7 @@ package struct PermanentRecords: Sendable {
         let touched: TouchedKeys = outcome.touched
         guard touched.touchesSystemScopes else { return }
         store.permanentSet.withLock { set in
-            // A revocation can remove copies, or close a site, whose erasures then need copies.
+            // A revocation can remove copies, or close a site whose erasures then need copies.
             if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.hasGroupAudience) : [])

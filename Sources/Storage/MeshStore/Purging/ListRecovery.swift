@@ -78,7 +78,8 @@ struct ListRecovery {
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
-        // Claim this server's own records first: the centre may accept only their author's claim.
+        // Claim this server's own records first: the claims of other servers may be waiting for it
+        // to vouch for them.
         let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
         let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
         try writer.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])

@@ -14,7 +14,7 @@ package struct FileParts: Sendable {
     package struct Orphan: Hashable, Sendable {
         package let copy: FileCopy
         package let author: Author
-        /// Whether the marker says that the upload has finished and written its head.
+        /// Whether the marker says that the upload or recovery that wrote the copy has finished.
         package let isClosed: Bool
         /// The servers that have replaced or deleted the file.
         package let successors: Set<NodeID>

@@ -7,6 +7,7 @@ internal import MeshTrust
 /// The policy that applies to a namespace's new writes.
 package struct CurrentPolicy: Sendable {
     package let policy: NamespacePolicy
+    /// The default acknowledgement level.
     package let ackLevel: AckLevel
 }
 
