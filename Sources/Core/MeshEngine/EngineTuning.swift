@@ -61,7 +61,7 @@ package struct EngineTuning: Sendable {
     package var handOverMax = Duration.seconds(15)
     /// The limit of the back-off while rounds make no progress.
     package var syncIntervalMax = Duration.seconds(600)
-    /// How often to sign again the records whose signature proof was lost to corruption. This
+    /// How often to rewrite the records whose signature proof was lost to corruption. This
     /// repeats because records are skipped while a server of their site is unreachable.
     package var rewriteInterval = Duration.seconds(60)
     /// The number of rounds that may run back to back.

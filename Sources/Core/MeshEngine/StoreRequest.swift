@@ -30,8 +30,8 @@ package enum StoreRequest: Sendable {
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords
-    /// Signs again the live records whose corrupt signatures no linked server can repair. It skips
-    /// the given sites, where an unreachable server may have an intact or newer copy.
+    /// Writes new copies of the live records whose corrupt signatures no linked server can repair.
+    /// It skips the given sites, where an unreachable server may have an intact or newer copy.
     case rewriteUnproven(exceptOf: Set<String>)
     /// Saves the peers' latest reports, and how far the centre has confirmed each log.
     case saveReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])

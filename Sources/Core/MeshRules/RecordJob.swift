@@ -26,7 +26,7 @@ package enum RecordJob: Sendable {
     case rewriteUnproven(exceptOf: Set<String>)
     /// A step of retention or of an erasure.
     case purge(PurgeJob)
-    /// Records that this node must never apply a request that another server has refused.
+    /// Records that this node must never apply a request that it or a neighbour is refusing.
     case fence(RequestFence)
 }
 

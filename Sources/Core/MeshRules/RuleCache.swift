@@ -57,7 +57,7 @@ package struct RuleCache: Sendable {
     func summary(of counter: KeyName) -> CounterSummary? { counters[counter] }
 
     /// Caches the sum of a counter's full cells as its *summary*, unless that is still valid. A
-    /// *cell* is a record that totals one node's increments, for a limited number of its restarts.
+    /// *cell* is a record that totals one node's increments, for up to 64 writer generations.
     mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: WriterGeneration) {
         guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),
             counters[counter]?.isCurrent(for: live) != true

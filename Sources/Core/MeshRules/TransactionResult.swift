@@ -51,7 +51,7 @@ package struct RuleCounts: Hashable, Sendable {
     package var signatures = 0
     package var verifications = 0
     package var forks = 0
-    /// Records that were written again because their commit was discarded in a fork.
+    /// Records that were written again because their commit lost a fork or was corrupt.
     package var rewritten = 0
     package var corrupt = 0
     /// Corrupt commits of this server that were rebuilt and signed again.

@@ -6,7 +6,8 @@ package import MeshCore
 ///
 /// The centre can be sharded into partitions, each serving a range of the slots to which site names
 /// hash. Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
-/// nothing while it copies its predecessor's records, and takes over once the predecessor has left.
+/// nothing while it copies its predecessor's records, and takes over once the predecessor's last
+/// server has left.
 package struct PartitionMap: Equatable, Sendable {
     /// The central servers of one site.
     package struct Partition: Equatable, Sendable {

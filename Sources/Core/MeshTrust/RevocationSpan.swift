@@ -58,7 +58,7 @@ extension Revocation {
         repeat {
             var count = min(remaining.count, countMax)
             while count > 1, !fits(reason: reason, cutoffs: Array(remaining.prefix(count))) {
-                count -= (count + 7) / 8  // Try an eighth fewer, rounded up.
+                count -= (count + 7) / 8
             }
             let taken = Array(remaining.prefix(count))
             remaining = remaining.dropFirst(count)

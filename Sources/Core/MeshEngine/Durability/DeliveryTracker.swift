@@ -68,7 +68,8 @@ struct DeliveryTracker {
     /// The ends of the unconfirmed logs when the current rounds with a central server began.
     private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
 
-    /// Whether confirmations reach this server. A gateway with wire version 1 relays none.
+    /// Whether confirmations reach this server. A central server gets none, and a gateway with wire
+    /// version 1 relays none.
     static func receivesConfirmations(
         links: LinkTable, gateway: NodeID, reports: ReportTable
     ) -> Bool {

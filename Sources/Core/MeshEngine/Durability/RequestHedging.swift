@@ -19,7 +19,7 @@ struct RequestHedging {
     static let delay: Duration = .milliseconds(20)
     /// A write whose timeout is shorter than this cannot afford the delay.
     static let waitMin: Duration = .milliseconds(200)
-    /// Every 32nd request goes to all neighbours at once, so that a quicker neighbour is noticed.
+    /// One in this many requests goes to all neighbours, so that a quicker neighbour is noticed.
     static let raceInterval: Int = 32
 
     /// The servers that held the last write when it had enough copies in the site.

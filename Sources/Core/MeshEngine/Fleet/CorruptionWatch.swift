@@ -12,7 +12,7 @@ struct CorruptionWatch {
 
     init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
 
-    /// Asks the store to re-sign the records whose signature proof is corrupt. It first waits until
+    /// Asks the store to rewrite the records whose signature proof is corrupt. It first waits until
     /// every linked peer has been in sync since the corruption, which shows that none can help.
     ///
     /// An unreachable server may still have a proof or a newer record, so its site is excluded. An

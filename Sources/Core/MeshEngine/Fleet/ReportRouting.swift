@@ -41,7 +41,8 @@ struct ReportRouting {
         requesters[site]?.remove(node)
     }
 
-    /// Whether a server of the site asks for the relay in a report that is still fresh.
+    /// Whether a server of the site asks for the relay in a report that is still fresh. A server
+    /// that is switched off therefore stops causing traffic for its site.
     func wantsRelay(_ site: String, table: ReportTable, now: Instant) -> Bool {
         requesters[site]?.contains { table.all[$0]?.isFresh(now: now) == true } ?? false
     }

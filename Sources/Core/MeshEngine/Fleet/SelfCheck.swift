@@ -126,7 +126,7 @@ struct SelfCheck {
         if content.unsent?.isStalled == true { codes.append(.unsent) }
         if missing.values.contains(where: \.isStalled) { codes.append(.behind) }
         if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
-        // Only the gateway dials across the WAN, so only it would notice a seed answering again.
+        // A server that relies on its gateway would not notice a seed answering again.
         if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
             centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)

@@ -143,8 +143,9 @@ struct CounterCatchUp {
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
         let own: Certificate = routes.links.own
-        // Unlinked neighbours must confirm too, with two exceptions. A newcomer (a first start with
-        // no predecessor) has no sales to recover, and the servers of a large site do not all link.
+        // Unlinked neighbours must confirm too, unless an operator has released their rights. A
+        // newcomer (a first start with no predecessor) skips that, as it has no sales to recover.
+        // So does a large site, whose servers do not all link.
         let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
         let excused: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),

@@ -37,7 +37,8 @@ struct FenceBroker {
         }.map(\.node)
     }
 
-    /// Sends the fence if all neighbours are linked. If not, the request can still be applied.
+    /// Sends the fence only if all neighbours are linked. A round that cannot succeed fences
+    /// nobody, so that the request can still be applied.
     mutating func begin(
         _ round: FenceRound, among neighbours: [NodeID], links: LinkTable, _ out: inout Output
     ) {

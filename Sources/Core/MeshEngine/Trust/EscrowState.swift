@@ -18,6 +18,7 @@ package struct LockedServer: Sendable {
 package struct EscrowState {
     /// How long an operator's permission is valid, and how long a server is listed as locked.
     package static let timeout = Duration.seconds(900)
+    /// Limits the listed pairs of server and host.
     static let lockedMax = 64
     /// Limits the keys that one link may store, and separately those that it may request.
     static let perLinkMax = 4

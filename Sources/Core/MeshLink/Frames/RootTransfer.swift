@@ -25,7 +25,8 @@ struct RootSender {
         {
             (allowlist, outcome) = (root.allowlist.encoded[...], .rootIsOlder(hello.rootVersion))
         } else {
-            // This peer would refuse the list. Sending only its length makes the peer report why.
+            // This peer would refuse the list. Sending only its length makes the peer report why,
+            // and saves a download at each dial.
             let certificate: Certificate? = try? Certificate(
                 decoding: hello.certificate, root: root)
             let ticket: Ticket? = certificate?.linkKey == provenKey ? certificate?.ticket : nil

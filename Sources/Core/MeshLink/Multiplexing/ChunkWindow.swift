@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// Limits the bytes in flight while a link sends file chunks, so they hardly delay urgent records.
 ///
-/// The limit is what the path delivered in one unloaded round trip, plus an eighth so that the rate
-/// can grow. Only that margin queues in the network. It shrinks by at most a quarter per period.
+/// The limit is what the path delivered in one unloaded round trip, plus a margin so that the rate
+/// can grow. Only that margin queues in the network.
 struct ChunkWindow {
     /// Twice what a receiver may leave unacknowledged, and half a second at 64 kbit/s.
     private static let sizeMin: Int = 2 * MultiplexMessage.acknowledgeAfter

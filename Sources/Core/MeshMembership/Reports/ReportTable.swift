@@ -192,7 +192,7 @@ package struct ReportTable: Sendable {
             report: report, issuedAt: now.advanced(by: .zero - age), lag: nil)
     }
 
-    /// Has an unreachable server's last report saved promptly, since no newer one will follow.
+    /// Has an unreachable server's last report saved promptly, as no newer one is due soon.
     package mutating func markUnreachable(_ node: NodeID) {
         if unsaved.contains(node) { isSaveDue = true }
     }

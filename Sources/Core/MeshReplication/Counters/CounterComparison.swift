@@ -22,7 +22,6 @@ package struct CounterComparison: Sendable {
         self.complete = complete
     }
 
-    /// The scopes for which `confirms` is true.
     package var confirmed: Set<Scope?> { Set<Scope?>(counters.map { $0 } + [nil]).filter(confirms) }
 
     /// Whether this server has caught up with the peer in a scope, or in all scopes for nil. A site

@@ -99,7 +99,8 @@ package struct RightsSearch: Sendable {
         return effects + askNext(for: write, now: now, distance: distance)
     }
 
-    /// The holders to ask, near ones first; none if their rights together would not suffice.
+    /// The holders to ask, near ones first; none if their rights together would not suffice, so
+    /// that they keep those rights for their own writes.
     private mutating func candidates(
         _ need: Need, now: Instant, _ distance: (UInt64) -> Distance?
     ) -> [CounterRights.Holder] {

@@ -7,9 +7,11 @@
 package struct RightsSuccession: Hashable, Sendable {
     /// The permanent successor of each server that was replaced or revoked, or has left.
     var successors: [UInt64: UInt64] = [:]
-    /// The temporary stand-in for each server that is stopped, or that an operator declared absent.
+    /// The temporary stand-in for each server that has lent out its rights, or that an operator has
+    /// declared absent.
     var heirs: [UInt64: UInt64] = [:]
-    /// This server's ID while it must not use its rights, because a stand-in may have claimed them.
+    /// This server's ID while it must not use its rights, because a stand-in may have claimed them
+    /// or because its database may lack decrements.
     var suspended: UInt64?
     /// Whether negative balances are deducted from other servers' rights. That is safe only for a
     /// site's own counters, where all servers know the same successors.

@@ -4,7 +4,8 @@ package import MeshCore
 
 /// The keys of the hidden records that hold a file's content. See the article `FileFormat`.
 package enum FilePart {
-    /// No client's key has this prefix, because the HTTP API refuses keys with a percent escape.
+    /// No client's key has this prefix, because no release's HTTP API accepts a percent escape in a
+    /// key.
     package static let prefix: [UInt8] = Array("%00file:".utf8)
     /// The lowest byte string that follows the keys of all parts.
     package static let end: [UInt8] = Array("%00file;".utf8)

@@ -3,8 +3,9 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Queues this node's acknowledged records for `RecordRewriter` if their commit loses a fork, which
-/// means that another commit with the same sequence numbers replaces it.
+/// Queues this node's records for `RecordRewriter` if their commit loses a fork, which means that
+/// another commit with the same sequence numbers replaces it. They must not be lost, because they
+/// were acknowledged to clients.
 enum RecordRescue {
     private typealias Loser = (id: Digest, sequence: UInt64, record: Record)
 

@@ -16,7 +16,8 @@ package struct Findings: Sendable {
 
     package init() {}
 
-    /// Loads the unexpired incidents. Some may be published already, but repeating one is harmless.
+    /// Loads the unexpired incidents. The stored value is never cleared, because publishing an
+    /// incident again is harmless.
     package init(stored: [UInt8], now: UInt64) throws(WireError) {
         var reader: WireReader = WireReader(stored)
         while reader.left > 0 {

@@ -37,7 +37,7 @@ struct CommitMerger {
 
     /// - Parameters:
     ///   - stored: The same commit as it is held here, possibly with other records present.
-    ///   - isFill: Whether the commit fills a gap instead of extending the log. The sender is then
+    ///   - isFill: Whether the commit lies in the part of the log already known. The sender is then
     ///     told what supersedes its records.
     func merge(
         _ admitted: AdmittedCommit, into stored: HeldCommit?, isFill: Bool,

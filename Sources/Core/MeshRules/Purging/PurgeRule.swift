@@ -7,7 +7,7 @@ package import MeshTrust
 /// Decides whether and when this server removes a *listed* record, under its namespace's retention.
 ///
 /// A record is listed if it is in a purge list, in which the centre names obsolete records. A list
-/// is *lost* when the central server that wrote it is revoked. See the article `Purging`.
+/// can be *lost* when the central server that wrote it is revoked. See the article `Purging`.
 package struct PurgeRule: Sendable {
     /// What becomes of a stored record.
     package enum Action: Sendable {
@@ -58,10 +58,12 @@ package struct PurgeRule: Sendable {
     /// How long a superseded row stays, even if it is listed.
     private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
 
-    /// How long a listed record that is missing here must wait before it counts as obsolete.
+    /// How long a listed record that is missing here must wait before it counts as obsolete. Until
+    /// then, another server could still restore it.
     package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
 
-    /// How long values stay purged after their list is lost, so that the centre can relist them.
+    /// How long values stay purged after their list is lost, so that tombstones can arrive and the
+    /// centre can list the values again.
     package var hold: Duration { min(max(verificationDelay, .seconds(20)), .seconds(60)) }
 
     /// How long the centre stops listing after lists are lost, so that restored values reach it.

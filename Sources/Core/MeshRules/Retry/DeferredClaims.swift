@@ -2,8 +2,9 @@
 
 /// Duplicate increments that this node must cancel once its new or restored database has caught up.
 ///
-/// A *claim* shows that another server of the site has counted the same retried increment. Claims
-/// are kept in memory, because that server's counter record lists only its recent increments.
+/// A *claim* shows that a server with the same clients has counted the same retried increment.
+/// Claims are kept in memory, because that server's counter record lists only its recent
+/// increments.
 package struct DeferredClaims: Sendable {
     private static let countMax: Int = 20_000
 

@@ -48,7 +48,7 @@ struct ReplayLookup {
     }
 
     /// Refuses a request that this server has promised never to apply (a fence). The promise only
-    /// binds if all servers of the site made it, so it is void once any has applied the request.
+    /// binds if all neighbours made it too, so it is void once any has applied the request.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let identity = parts.first?.identity,
             let reason = FenceTable.reason(against: identity, in: work),

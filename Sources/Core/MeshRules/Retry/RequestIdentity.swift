@@ -28,7 +28,7 @@ final class RequestIdentity: Sendable {
         Hex.encode(id) + " " + scope.description
     }
 
-    /// The entry of a request that a neighbour (another server of this site) has applied.
+    /// The entry of a request that a neighbour (a server with the same clients) has applied.
     static func neighbourEntry(_ id: [UInt8], in scope: Scope) -> String {
         IdempotencyEntry.neighbourPrefix + ownEntry(id, in: scope)
     }

@@ -16,7 +16,7 @@ package enum UnknownOutcome: Hashable, Sendable {
     /// This server is new or restored, and its peers have yet to confirm its counters.
     case rightsUnconfirmed
     case attemptWaiting
-    /// Not every server of the site has promised never to apply an earlier attempt.
+    /// Not every server with the same clients has promised never to apply an earlier attempt.
     case notFenced
 }
 

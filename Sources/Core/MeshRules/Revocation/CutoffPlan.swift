@@ -67,8 +67,8 @@ package struct CutoffPlan {
     }
 
     /// Whether this server knows the hash of every valid commit. This is false for a corrupt log,
-    /// and for a log that the cutoff shortens if commits are missing before the cutoff. Peers never
-    /// send superseded commits, but the revocation may make those live again.
+    /// and for a log that the cutoff shortens if commits are missing before the cutoff. Peers may
+    /// omit superseded commits, but the revocation may make those live again.
     private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
         guard let head = family.heads[log.author.generation], head.firstHole == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Undoes the overwrites of records that a revocation or a fork has removed. For example, if B
+/// Undoes the overwrites made by records that a revocation or a fork has removed. For example, if B
 /// superseded A and B is removed, A becomes live again. A *family* is a node's logs in one scope.
 ///
 /// A restored record was retained with its commit's proof, so it replicates like any other. If that

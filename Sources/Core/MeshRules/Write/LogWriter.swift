@@ -50,7 +50,7 @@ struct LogWriter {
         author.leaveInitialGeneration(in: &work)
     }
 
-    /// Begins a generation without a lineage, for rewriting records whose commits lost a fork.
+    /// Begins a generation without a lineage, for rewriting records of forked or corrupt commits.
     mutating func beginRescueGeneration(in work: inout Workspace) {
         signDrafts(in: &work)
         author.beginRescueGeneration(in: &work)

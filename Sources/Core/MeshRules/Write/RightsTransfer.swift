@@ -70,7 +70,7 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// Divides this node's rights equally among the servers of the counter's site.
+    /// Gives rights to the servers of the counter's site, as `RightsSpread.rebalancing` decides.
     func rebalance(
         _ counter: KeyName, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
