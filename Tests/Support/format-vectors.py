@@ -170,7 +170,7 @@ def write_report_issues() -> None:
     key = SigningKey(digest(bytes([1, 1, 0])))
     assert bytes(key.verify_key) == body[1:33]
     signature = key.sign(signing_input("MESH1 report", mesh_id(), body)).signature
-    write("report", "issues", "It has not been ready for 60 s.", body + signature)
+    write("report", "issues", "A not_ready issue lasting 60 s.", body + signature)
 
 
 def write_policy_extensions() -> None:

@@ -6,8 +6,7 @@ import MeshReplication
 import MeshTesting
 
 /// Generates the test vectors for ack requests (format `want`), replica acks (format `holding`),
-/// requests for counter rights, and the extensions for request IDs and ack levels. In the files'
-/// descriptions, a "place" is a sequence number and a request's "name" is its idempotency key.
+/// requests for counter rights, and the extensions for request IDs and ack levels.
 enum AckVectors {
     static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let ack = try ReplicaAck(decoding: bytes)
@@ -33,22 +32,22 @@ enum AckVectors {
         let ackRequest = AckRequest(log, through: 9, .centre).encoded
         // The valid request is followed by two invalid ones: the last byte has the undefined value
         // 2, and the sequence number is 0 although logs start at 1.
-        try write("want", "ok", "ok", ackRequest, "Does the centre hold the log up to 9?")
+        try write("want", "ok", "ok", ackRequest, "Requests a central ack through record 9.")
         try write(
             "want", "whose", "refused \(WireError.invalid("whose disk"))",
             ackRequest.dropLast() + [2],
-            "Of a disk that there is not.")
+            "Unknown replica kind 2.")
         try write(
             "want", "place-0", "refused \(WireError.invalid("sequence"))",
             ackRequest.dropLast(9) + [UInt8](repeating: 0, count: 8) + [1],
-            "A place that no log has.")
+            "Sequence number 0; logs start at 1.")
         // Rights are the amount that a server may subtract from a bounded counter. A request for 2
         // is valid, and a request for 0 is not.
         let rights = RightsMessage(scope, try RecordKey("shirt"), amount: 2).encoded
-        try write("rights", "ok", "ok", rights, "A neighbour is to give rights to two.")
+        try write("rights", "ok", "ok", rights, "Asks a peer for the right to subtract 2.")
         try write(
             "rights", "amount-0", "refused \(WireError.invalid("amount"))", rights.dropLast() + [0],
-            "To none.")
+            "A request for an amount of 0.")
         let name = RequestInfo(
             id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
         let record = Record(
@@ -56,29 +55,29 @@ enum AckVectors {
             contentType: "text/plain", body: Array("hot".utf8),
             extensions: Extensions([name.field]))
         try write(
-            "record", "named", "ok", record.encoded, "A record of a request that has a name.")
+            "record", "named", "ok", record.encoded, "A record with an idempotency key.")
         let policy = PolicyDocument(
             of: "orders", .orders, ackLevel: .site(2), created: 1_700_000_000_000, key: enrol,
             mesh: mesh)
         try write(
             "policy-document", "ack", "ok", policy.encoded,
-            "A policy under which writes are to be on two servers of a site.")
+            "A policy that requires acks from two servers of the site.")
         let ack = ReplicaAck(
             of: log, StoredRange(after: 3, through: 9, commit: Blake2b.hash([7])), key: key,
             mesh: mesh)
         let bytes = ack.encoded
-        try write("holding", "ok", "ok", bytes, "A server holds the log up to 9.")
+        try write("holding", "ok", "ok", bytes, "Acknowledges a log through record 9.")
         var changed = bytes
         // This byte is in the commit's hash, which precedes the 64-byte signature.
         changed[changed.count - 70] ^= 1
         try write(
             "holding", "changed", "refused \(Refusal.badSignature)", changed,
-            "The one above, of another commit.")
+            "An ack whose commit hash was altered after signing.")
         try write(
             "holding", "truncated", "refused \(WireError.truncated(wanted: 64, left: 63))",
-            Array(bytes.dropLast()), "The one above, truncated by a byte.")
+            Array(bytes.dropLast()), "A valid encoding with one truncated byte.")
         try write(
             "holding", "trailing", "refused \(WireError.trailing(1))", bytes + [0],
-            "The one above, trailing by a byte.")
+            "A valid encoding with one trailing byte.")
     }
 }

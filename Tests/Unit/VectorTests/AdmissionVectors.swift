@@ -109,7 +109,7 @@ struct AdmissionVectors {
 
     private func writeGiven(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
         try `The vectors`().writeValid(
-            format, named: "given-\(name)", bytes, "Known to the server that judges admission-*.")
+            format, named: "given-\(name)", bytes, "Preloaded for the admission-* vectors.")
     }
 
     private func add(_ name: String, _ expect: String, _ message: CommitsMessage) throws {

@@ -6,8 +6,7 @@ import MeshTesting
 import Testing
 
 /// Generates valid and invalid test vectors for checkpoints, which record a change-feed consumer's
-/// progress in each log. In the files' descriptions, a "place" is a sequence number, a "follower"
-/// is a consumer, and "parts" are the buckets into which many logs are compacted.
+/// progress in each log. Many logs can be compacted into hash buckets, called `parts`.
 enum CheckpointVectors {
     static func reencode(_ bytes: [UInt8]) throws -> [UInt8] {
         try #require(try Checkpoint(decoding: bytes).encoded)
@@ -35,7 +34,8 @@ enum CheckpointVectors {
         }
         let compact = try #require(checkpoint.compacting(logs, salt: 9).encoded)
         try `The vectors`().writeValid(
-            "checkpoint", named: "parts", compact, "The same, and 20 logs that are summed up.")
+            "checkpoint", named: "parts", compact,
+            "Three listed logs, and 20 compacted into buckets.")
         func writeInvalid(
             _ fault: String, _ logs: [(UInt64, UInt64)], parts: [UInt8] = [0], _ text: String
         ) throws {
@@ -54,18 +54,22 @@ enum CheckpointVectors {
             writer.append(parts)
             try RecordVectors.writeRefused("checkpoint", fault, writer.bytes, text)
         }
+        // Each pair is a log's author and sequence number. `parts` is the number of buckets,
+        // followed by a 0 for each empty bucket.
         try writeInvalid("no-log", [], "A scope without a log.")
-        try writeInvalid("order", [(2, 1), (1, 1)], "Logs that do not ascend.")
-        try writeInvalid("twice", [(2, 1), (2, 1)], "A log twice.")
-        try writeInvalid("sequence-0", [(1, 0)], "Nothing was told of a log that is named.")
+        try writeInvalid("order", [(2, 1), (1, 1)], "Logs in descending order.")
+        try writeInvalid("twice", [(2, 1), (2, 1)], "A duplicate log.")
+        try writeInvalid("sequence-0", [(1, 0)], "A log with sequence number 0.")
         try writeInvalid(
-            "parts-odd", [], parts: [3, 0, 0, 0], "Three parts: they are a power of two.")
-        try writeInvalid("parts-empty", [], parts: [2, 0, 0], "Parts without a log.")
-        try writeInvalid("sequence-high", [(1, Dot.sequenceMax + 1)], "A place that no log has.")
+            "parts-odd", [], parts: [3, 0, 0, 0],
+            "A bucket count of 3, which is not a power of two.")
+        try writeInvalid("parts-empty", [], parts: [2, 0, 0], "Only empty buckets, and no log.")
+        try writeInvalid(
+            "sequence-high", [(1, Dot.sequenceMax + 1)], "A sequence number above 2^62.")
         try RecordVectors.writeRefused(
-            "checkpoint", "version", [2] + bytes.dropFirst(), "A later version.")
+            "checkpoint", "version", [2] + bytes.dropFirst(), "Unsupported version 2.")
         try RecordVectors.writeRefused(
             "checkpoint", "long", [UInt8](repeating: 1, count: Checkpoint.byteCountMax + 1),
-            "More than a follower can carry.")
+            "One byte over the size limit.")
     }
 }

@@ -8,9 +8,7 @@ import MeshTesting
 /// Generates valid and invalid test vectors for counter cells. A cell is one node's contribution to
 /// a replicated counter. For each writer generation it has a total and lists recent increments.
 ///
-/// In the files' names and descriptions, a "life" is a writer generation, "named" means listed, and
-/// a cell that "lost its place" lost a fork. "Rights" are the amount that a node may subtract from
-/// the counter, which it can transfer to other nodes.
+/// Rights are the amount that a node may subtract from the counter, or transfer to other nodes.
 enum CounterVectors {
     static func write() throws {
         let two = CounterCell([
@@ -18,39 +16,42 @@ enum CounterVectors {
             entry(generation: 7, total: 4, [(3, 4)]),
         ])
         try `The vectors`().writeValid(
-            "counter", two.encoded, "Two lives, the first with more than it names.")
+            "counter", two.encoded,
+            "Two writer generations; the first lists 2 of its 9 increments.")
         let rewriter = CounterCell.Entry(generation: WriterGeneration(9))
         try `The vectors`().writeValid(
             "counter", named: "again", CounterCell(two.entries + [rewriter]).encoded,
-            "A cell that lost its place, as the life that begins for it writes it again.")
+            "A cell discarded by a fork, then rewritten by a new writer generation.")
         func writeInvalid(_ fault: String, _ bytes: [UInt8], _ text: String) throws {
             try RecordVectors.writeRefused("counter", fault, bytes, text)
         }
         func cell(_ entries: [CounterCell.Entry]) -> [UInt8] { CounterCell(entries).encoded }
-        try writeInvalid("empty", cell([]), "No life.")
+        try writeInvalid("empty", cell([]), "A cell without entries.")
         try writeInvalid(
-            "life-twice", cell([entry(generation: 5), entry(generation: 5)]), "A life twice.")
+            "life-twice", cell([entry(generation: 5), entry(generation: 5)]),
+            "A duplicate writer generation.")
         var none = entry(generation: 5, total: 1, [])
         none.count = 0
-        try writeInvalid("count-zero", cell([none]), "A life that took nothing.")
+        try writeInvalid("count-zero", cell([none]), "A nonzero total with no increments.")
         var giving = entry(generation: 5, total: 9, [(1, 9), (2, 0)])
         giving.transfers = [.init(to: 3, amount: 4), .init(to: 8, amount: 1)]
         try `The vectors`().writeValid(
-            "counter", named: "transfers", cell([giving]), "Rights were given to two servers.")
+            "counter", named: "transfers", cell([giving]), "Transfers of rights to two servers.")
         giving.transfers.reverse()
-        try writeInvalid("transfers-order", cell([giving]), "Their names do not ascend.")
+        try writeInvalid("transfers-order", cell([giving]), "Recipients in descending order.")
         giving.transfers = [.init(to: 3, amount: 0)]
-        try writeInvalid("transfers-zero", cell([giving]), "Rights to nothing.")
+        try writeInvalid("transfers-zero", cell([giving]), "A transfer of 0.")
         let limit = CounterSpecification.amountMax
         try writeInvalid(
             "total", cell([entry(generation: 5, total: limit + 1, [])]), "A total beyond 2^53 - 1.")
         try writeInvalid(
-            "total-low", cell([entry(generation: 5, total: .min, [])]), "The lowest of 64 bits.")
+            "total-low", cell([entry(generation: 5, total: .min, [])]), "A total of -2^63.")
         var overlisted = entry(generation: 5, total: 3, [(1, 1), (2, 2)])
         overlisted.count = 1
-        try writeInvalid("named", cell([overlisted]), "More increments are named than there are.")
+        try writeInvalid("named", cell([overlisted]), "More increments listed than counted.")
         let many = (0...CounterSpecification.recentMax).map { (UInt64($0), Int64(1)) }
-        try writeInvalid("recent", cell([entry(generation: 5, many)]), "65 increments are named.")
+        try writeInvalid(
+            "recent", cell([entry(generation: 5, many)]), "65 listed increments; the limit is 64.")
     }
 
     /// `recent` has the ID and amount of each listed increment, out of `count` increments in all.

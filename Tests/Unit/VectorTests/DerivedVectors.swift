@@ -68,6 +68,7 @@ enum FeedVectors {
         String(decoding: try bytes(name), as: UTF8.self)
     }
 
+    /// A name that ends in `-ignored` selects a valid record with a malformed extension.
     private func record(_ name: String) throws -> Record {
         try Record(decoding: bytes("record-\(name)-ok"))
     }
@@ -76,6 +77,7 @@ enum FeedVectors {
         try PolicyDocument(decoding: bytes("policy-document-\(name)-ok"), root: mesh.root)
     }
 
+    /// A `delivered` message reports how far the central servers have stored each log.
     @Test func `list the delivered sequence number of each log`() throws {
         let menu = LogName(scope: Scope(namespace: "menu", audience: .all), author: other)
         let logs: [LogName: UInt64] = [menu: 2, LogName(scope: orders, author: author): 300]
@@ -84,6 +86,8 @@ enum FeedVectors {
             try LinkMessage(decoding: bytes("link-message-delivered-empty-ok")) == .delivered([:]))
     }
 
+    /// The record is the second of three writes that the token `pos` sent with the idempotency key
+    /// `order-1`.
     @Test func `identify a request in extension 129`() throws {
         let extensions: Extensions = try record("request").extensions
         let request = RequestInfo(
@@ -92,6 +96,7 @@ enum FeedVectors {
         #expect(extensions.fields == [request.field])
     }
 
+    /// The fingerprint hashes a request's content, to detect the reuse of an idempotency key.
     @Test func `carry a request's fingerprint in extension 130`() throws {
         let extensions: Extensions = try record("fingerprint").extensions
         let fingerprint = RequestFingerprint(of: Blake2b.hash(Array("PUT menu@all soup\0hot".utf8)))
@@ -99,7 +104,9 @@ enum FeedVectors {
         #expect(extensions.fields == [fingerprint.field])
     }
 
-    /// A reassertion repeats a write in order to supersede a stale retry that overwrote it.
+    /// A late retry of an old request can overwrite a newer write. The server then repeats the
+    /// newer write as a *reassertion*, which names the original and the retry that it overrules. A
+    /// `Dot` identifies a write by its author and sequence number.
     @Test func `carry a reassertion in extension 131`() throws {
         let extensions: Extensions = try record("reassertion").extensions
         let original = Reassertion.Write(
@@ -111,8 +118,8 @@ enum FeedVectors {
         #expect(extensions.fields == [reassertion.field])
     }
 
-    /// A cell is one node's part of a counter. A cancellation takes back an increment that another
-    /// node, the witness, also applied because the client retried.
+    /// A cell is one node's contribution to a counter. If a client's retry makes two nodes apply
+    /// the same increment, one cancels its copy and names the other node as the witness.
     @Test func `carry a cell's cancellations in extension 132`() throws {
         let record: Record = try record("cancellations")
         let cell: CounterCell = try #require(CounterCell(record))
@@ -123,8 +130,8 @@ enum FeedVectors {
         #expect(cell.record(record.key, stamp: record.stamp) == record)
     }
 
-    /// A claim records that a node has taken over the amount that another node, the source, was
-    /// allowed to subtract from a bounded counter.
+    /// Each node may subtract only its own quota from a bounded counter. A claim records that a
+    /// node has taken over quota from another node, the source.
     @Test func `carry a cell's claims in extension 139`() throws {
         let claiming: Record = try record("claims")
         let cell: CounterCell = try #require(CounterCell(claiming))
@@ -184,6 +191,8 @@ enum FeedVectors {
         }
     }
 
+    /// The vectors have a period of 0, a period encoded in five bytes instead of four, a period on
+    /// a dropped namespace, and an unknown acknowledgement level.
     @Test func `ignore policy extensions that are unreadable or overridden`() throws {
         #expect(try policy("retention-zero").retention == .forever)
         #expect(try policy("retention-long").retention == .forever)
@@ -191,6 +200,8 @@ enum FeedVectors {
         #expect(try policy("ack-unknown").ackLevel == .local)
     }
 
+    /// A purge list names a node's records to delete, as ranges of sequence numbers in each of the
+    /// node's logs. The node has one log per writer generation.
     @Test func `list the purged ranges of each generation`() throws {
         let list = try PurgeList(decoding: bytes("purge-list-two-ok"))
         let ranges: [WriterGeneration: [ClosedRange<UInt64>]] = [
@@ -201,6 +212,9 @@ enum FeedVectors {
         #expect(list.logs.mapValues(\.ranges) == ranges)
     }
 
+    /// The change-feed consumer has every record through 300 and, after a gap, some up to 305. 1000
+    /// identifies its key filter, and 40 is a revision counter used in event IDs. The flags say
+    /// that it has received merged values of keys, and everything up to its cursor.
     @Test func `restore a consumer's progress`() throws {
         var progress = ScopeProgress(filter: 0)
         for name in ["feed-progress-log-ok", "feed-progress-scope-ok"] {
@@ -221,6 +235,7 @@ enum FeedVectors {
         #expect(try cursor.text == text("feed-cursor-ok"))
     }
 
+    /// The file `event-ids` describes each event and gives its expected ID, in this order.
     @Test func `give each kind of feed event its id`() throws {
         let key = try RecordKey("soup")
         let (dot, position) = (Dot(author: author, sequence: 5), FeedPosition(column: 1024))

@@ -66,7 +66,7 @@ enum DigestVectors {
             "\(name): \(Hex.encode(writer.bytes)) \(Blake2b.hash(writer.bytes))"
         }
         let comment =
-            "# Leaf 3 with offsets 0 and 63; node 1 over two such; a log to 300; its scope.\n"
+            "# Merkle hashes: leaf 3 (offsets 0, 63), a two-leaf node, a log to 300, its scope.\n"
         try (comment + lines.joined(separator: "\n") + "\n").write(
             to: file, atomically: true, encoding: .utf8)
     }

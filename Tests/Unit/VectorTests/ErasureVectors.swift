@@ -9,7 +9,7 @@ import Testing
 
 /// Generates valid and invalid test vectors for erasures and their receipts. An erasure is an
 /// operator's signed order to remove all versions of some keys; a receipt reports a server's
-/// result. In the files' descriptions, a "place" is a cutoff: a sequence number in one log.
+/// result.
 enum ErasureVectors {
     static func write(_ mesh: TestMesh, _ author: Author) throws {
         let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)
@@ -24,16 +24,17 @@ enum ErasureVectors {
         }
         let erasure = try signed(by: mesh.enrol)
         try `The vectors`().writeValid(
-            "erasure", erasure.encoded, "The key c-1042 and the prefix c-1042/, with one place.")
+            "erasure", erasure.encoded,
+            "Erases key c-1042 and prefix c-1042/, with one log cutoff.")
         func writeInvalid(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String)
             throws
         {
             try RecordVectors.writeRefused(format, fault, bytes, text)
         }
         try writeInvalid(
-            "erasure", "unknown-key", signed(by: mesh.revoke).encoded, "Not an enrol key.")
+            "erasure", "unknown-key", signed(by: mesh.revoke).encoded, "Signed by the revoke key.")
         for (fault, name, text) in [
-            ("bad-signature", "others", "Another namespace than was signed."),
+            ("bad-signature", "others", "The namespace was altered after signing."),
             ("built-in", "_order", "A built-in namespace."),
         ] {
             let bytes = RecordVectors.replacing(
@@ -44,10 +45,11 @@ enum ErasureVectors {
         let older = (1...17).map { Hex.encode([UInt8](repeating: $0, count: 16)) }
         let receipt = ErasureReceipt(.scrubbed, for: [erasure.id] + older).encoded
         try `The vectors`().writeValid(
-            "erasure-receipt", receipt, "18 erasures, of which 16 are named.")
+            "erasure-receipt", receipt, "A receipt for 18 erasures that lists 16 of their IDs.")
         try writeInvalid(
             "erasure-receipt", "outcome", [1, 4] + receipt.dropFirst(2), "An unknown outcome.")
         try writeInvalid(
-            "erasure-receipt", "count", receipt.prefix(34) + [17], "Too many are named.")
+            "erasure-receipt", "count", receipt.prefix(34) + [17],
+            "17 listed IDs; the limit is 16.")
     }
 }

@@ -11,7 +11,7 @@ import MeshTrust
 import Testing
 
 /// Generates the test vectors for change-feed cursors, and invalid ones for the formats that have
-/// no generator of their own. The last string of each case is the description in the vector's file.
+/// no generator of their own.
 enum FailureVectors {
     static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
@@ -24,17 +24,29 @@ enum FailureVectors {
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
-        // A "turn" is an anti-entropy message. Each of these starts with the tag of a part, and
-        // breaks one limit of the article `SyncProtocol`.
+        // A turn is an anti-entropy message, made of parts (see the article `SyncProtocol`). Each
+        // array is one part, and starts with its type.
         for (fault, bytes, comment): (String, [UInt8], String) in [
-            ("part", [9], "A part that there is not."),
-            ("window", [1, 2, 2] + repeatElement(0, count: 16), "The third of two windows."),
-            ("scopes", [3, 0x81, 0x20], "4,097 scopes."),
-            ("level", [6, 0, 7, 0, 0, 0, 0, 0, 0, 0], "Subtrees of level 0."),
-            ("entries", [7, 0, 7, 0, 0, 0, 0, 0, 0x81, 0x80, 4], "65,537 leaves."),
+            ("part", [9], "Unknown part type 9."),
+            // Type 1 (summary), the window's index, the number of windows, and a 16-byte MAC. A
+            // window is the subset of the scopes that one round compares.
+            (
+                "window", [1, 2, 2] + repeatElement(0, count: 16),
+                "Window index 2 with a count of 2."
+            ),
+            // Type 3 (scopes), and the count as a varint.
+            ("scopes", [3, 0x81, 0x20], "4,097 scopes; the limit is 4,096."),
+            // Type 6 (subtrees), scope 0, the log's tag 7 in six bytes, level 0, and count 0.
+            ("level", [6, 0, 7, 0, 0, 0, 0, 0, 0, 0], "Subtree level 0; the minimum is 1."),
+            // Type 7 (leaves), the same scope and log, and the count as a varint. The last case has
+            // one empty leaf, whose index is the varint 2^64 - 1.
+            (
+                "entries", [7, 0, 7, 0, 0, 0, 0, 0, 0x81, 0x80, 4],
+                "65,537 leaves; the limit is 65,536."
+            ),
             (
                 "index", [7, 0, 7, 0, 0, 0, 0, 0, 1] + repeatElement(0xff, count: 9) + [1, 0],
-                "A leaf past the last sequence."
+                "A leaf index beyond the maximum sequence number."
             ),
         ] {
             try RecordVectors.writeRefused("turn", fault, bytes, comment)
@@ -46,12 +58,12 @@ enum FailureVectors {
         for format in ["root", "certificate", "revocation", "release"] {
             try writeFlipped(format, "signature", at: -2, "A changed bit in the last signature.")
         }
-        try writeFlipped("manifest", "version", at: 0, "A later layout.")
-        try writeFlipped("content-message", "kind", at: 0, "A kind that there is not.")
-        try writeFlipped("ticket", "changed", at: -40, "A character that was copied wrongly.")
+        try writeFlipped("manifest", "version", at: 0, "An unsupported version.")
+        try writeFlipped("content-message", "kind", at: 0, "An unknown kind byte.")
+        try writeFlipped("ticket", "changed", at: -40, "A ticket file with one corrupt character.")
         let path = RecordVectors.replacing(
             try validBytes("manifest"), Array("bin/run".utf8), Array("../.run".utf8))
-        try RecordVectors.writeRefused("manifest", "path", path, "A path that leaves its folder.")
+        try RecordVectors.writeRefused("manifest", "path", path, "A path traversal with '..'.")
     }
 
     private static func validBytes(_ format: String) throws -> [UInt8] {
@@ -72,15 +84,16 @@ enum FailureVectors {
     private static func writeBeacons(_ mesh: TestMesh) throws {
         // Each number is the offset of a byte in that field. A beacon may have at most 256 bytes.
         for (field, offset) in ["magic": 0, "version": 4, "mesh": 6, "epoch": 14, "tag": -1] {
-            try writeFlipped("beacon", field, at: offset, "Another \(field).")
+            try writeFlipped("beacon", field, at: offset, "A flipped bit in '\(field)'.")
         }
         try RecordVectors.writeRefused(
-            "beacon", "long", validBytes("beacon") + repeatElement(0, count: 173), "257 bytes.")
+            "beacon", "long", validBytes("beacon") + repeatElement(0, count: 173),
+            "257 bytes; the limit is 256.")
         let portless = Beacon(
             epoch: 1, node: TestMesh.bytes(8, 8), incarnation: Incarnation(1), port: 0, counter: 1)
         try RecordVectors.writeRefused(
             "beacon", "port", portless.encoded(mesh: mesh.root.meshID, key: mesh.secret.beaconKey),
-            "Port 0 under a good tag.")
+            "A correctly authenticated beacon with the invalid port 0.")
     }
 
     private static func writeCursors() throws {

@@ -17,7 +17,7 @@ extension `The vectors` {
             .membership(group: "north", site: "s1", isMember: true), key: mesh.enrol)
         let seeds = sign(.seeds(["centre.example:7374", "[2001:db8::1]:7374"]), key: mesh.enrol)
         try writeValid("fleet-change", addition.encoded, "Adds s1 to the group north.")
-        try writeValid("fleet-change", named: "seeds", seeds.encoded, "Sets two seeds.")
+        try writeValid("fleet-change", named: "seeds", seeds.encoded, "Sets two seed addresses.")
         try Vector(
             name: "fleet-change-unknown-key.txt", format: "fleet-change",
             expect: "refused \(TrustError.unknownEnrolKey)",
@@ -26,6 +26,7 @@ extension `The vectors` {
         let receipt = FleetReceipt(
             FleetState([addition, seeds]), site: "s1", keepsPreviousSeeds: true)
         try writeValid(
-            "fleet-receipt", receipt.encoded, "Both were applied; no new seed has worked yet.")
+            "fleet-receipt", receipt.encoded,
+            "Two changes applied; no new seed address reached yet.")
     }
 }

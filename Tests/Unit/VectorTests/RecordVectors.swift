@@ -6,11 +6,11 @@ import MeshReplication
 import MeshTesting
 
 /// Generates a test vector for each decoding error of records, commit headers and commit messages.
-/// `AdmissionVectors` covers the validation after decoding. In the files' names and descriptions, a
-/// "place" is a sequence number and a "run" is a message of commits. A "life" is a writer
-/// generation: a node starts a new one, with new logs, whenever it may have lost writes. Its
-/// "lineage" lists the earlier generations that it continues ("inherits"). A "seal" is a summary, a
-/// commit that only repeats a lineage.
+/// `AdmissionVectors` covers the validation after decoding.
+///
+/// A node starts a new writer generation, with new logs, whenever it may have lost writes.
+/// `inherits`, or the lineage, lists the ancestor generations that it continues. A summary (`seal`
+/// in file names) is a commit that only repeats such a list.
 enum RecordVectors {
     private static let unknownExtensions = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),
@@ -64,7 +64,7 @@ enum RecordVectors {
 
     private static func writeRecords(_ record: Record) throws {
         let bytes = record.encoded
-        try writeRefused("record", "kind", [9] + bytes.dropFirst(), "A kind that there is not.")
+        try writeRefused("record", "kind", [9] + bytes.dropFirst(), "An unknown kind byte.")
         try writeRefused(
             "record", "key", replacing(bytes, Array("soup/1".utf8), Array("soup//".utf8)),
             "A key that ends with a slash.")
@@ -92,23 +92,27 @@ enum RecordVectors {
             "record", "context-order",
             replacing(
                 two, firstEntry.bytes + secondEntry.bytes, secondEntry.bytes + firstEntry.bytes),
-            "A context that does not ascend.")
+            "A version vector in descending order.")
         try writeRefused(
             "record", "context-twice",
             replacing(
                 two, firstEntry.bytes + secondEntry.bytes, firstEntry.bytes + firstEntry.bytes),
-            "A context that names one life twice.")
+            "A version vector with a duplicate author.")
         try writeRefused(
-            "record", "context-zero", replacing(two, [41], [0]), "A context that names place 0.")
+            "record", "context-zero", replacing(two, [41], [0]),
+            "A version vector with sequence number 0.")
+        // An extension starts with its tag and a 16-bit length, so `[201, 1, 0]` finds the second.
+        // A record without extensions ends with their count.
         let extended = changed(record, seen: [], extensions: unknownExtensions).encoded
         try writeRefused(
             "record", "extension-order", replacing(extended, [201, 1, 0], [200, 1, 0]),
-            "Extensions that do not ascend.")
+            "A duplicate extension tag; tags must strictly ascend.")
         try writeRefused(
-            "record", "extensions", Array(bytes.dropLast()) + [17], "Seventeen extensions.")
+            "record", "extensions", Array(bytes.dropLast()) + [17],
+            "17 extensions; the limit is 16.")
         try `The vectors`().writeValid(
             "record", named: "extended", extended,
-            "Two fields of a later version that may be passed over.")
+            "Two unknown optional extensions.")
     }
 
     private static func header(
@@ -128,39 +132,41 @@ enum RecordVectors {
         try `The vectors`().writeValid(
             "commit-header", named: "first",
             header(old, first: 1, previous: .zero, inherits: [one, two]),
-            "The first commit of a life that inherits two earlier ones.")
+            "The first commit of a writer generation that continues two earlier ones.")
         let name = "commit-header"
         try writeRefused(name, "count-0", header(old, count: 0), "No records.")
-        try writeRefused(name, "count-1025", header(old, count: 1025), "A record too many.")
+        try writeRefused(
+            name, "count-1025", header(old, count: 1025), "1,025 records; the limit is 1,024.")
         try writeRefused(name, "sequence-0", header(old, first: 0), "A log that begins at 0.")
         try writeRefused(
             name, "sequence-high", header(old, first: Dot.sequenceMax),
-            "A last record beyond the last sequence.")
+            "A commit that ends above the maximum sequence number.")
         try writeRefused(
             name, "previous-missing", header(old, previous: .zero),
-            "A later commit without one before it.")
+            "A commit in mid-log without a previous-commit hash.")
         try writeRefused(
-            name, "previous-of-first", header(old, first: 1), "A first commit with one before it.")
+            name, "previous-of-first", header(old, first: 1),
+            "A log's first commit with a previous-commit hash.")
         try writeRefused(
             name, "inherits-later", header(old, inherits: [one]),
-            "A later commit that says what its life inherits.")
+            "A list of ancestor generations in a commit that is not the log's first.")
         try writeRefused(
             name, "inherits-twice",
             header(old, first: 1, previous: .zero, inherits: [one, two, one]),
-            "A life that stands twice in a lineage.")
+            "A duplicate ancestor generation.")
         try writeSummaries(old, [two, one])
         try writeRefused(
             name, "inherits-itself",
             header(
                 old, first: 1, previous: .zero,
                 inherits: [Inheritance(generation: old.author.generation, through: 1)]),
-            "A life that inherits itself.")
+            "A writer generation listed as its own ancestor.")
         try writeRefused(
             name, "inherits-nothing",
             header(
                 old, first: 1, previous: .zero,
                 inherits: [Inheritance(generation: WriterGeneration(1), through: 0)]),
-            "A life of which nothing is inherited.")
+            "An ancestor generation that ends at sequence number 0.")
     }
 
     private static func writeSummaries(_ old: CommitHeader, _ lineage: [Inheritance]) throws {
@@ -169,18 +175,20 @@ enum RecordVectors {
                 summarising: lineage, of: old.author.node, in: old.scope, policy: old.policy)
         }
         let (name, good) = ("commit-header", summary(lineage))
-        try `The vectors`().writeValid(name, named: "seal", good.encoded, "The seal of two lives.")
+        try `The vectors`().writeValid(
+            name, named: "seal", good.encoded, "A summary commit of two writer generations.")
         try writeRefused(
-            name, "seal-records", header(good, count: 2), "A seal with a second place.")
+            name, "seal-records", header(good, count: 2),
+            "A summary commit with a record count of 2.")
         try writeRefused(
             name, "inherits-seal",
             summary([Inheritance(generation: good.author.generation, through: 1)]).encoded,
-            "A seal in a lineage.")
+            "A summary's generation listed as an ancestor.")
         try writeRefused(
             name, "inherits-65",
             summary((1...65).map { Inheritance(generation: WriterGeneration($0), through: 1) })
                 .encoded,
-            "A life too many in a lineage.")
+            "65 ancestor generations; the limit is 64.")
     }
 
     private static func writeMessages(_ commit: Commit, _ good: CommitsMessage) throws {
@@ -194,17 +202,18 @@ enum RecordVectors {
         }
         let name = "commits"
         try writeRefused(
-            name, "end", message(after: 4, through: 9, [commit]), "A run beyond its end.")
+            name, "end", message(after: 4, through: 9, [commit]),
+            "A range that ends after the message's last commit.")
         try writeRefused(
             name, "beginning", message(after: 0, through: 7, [commit]),
-            "A log without its first commit.")
-        try writeRefused(name, "none", message(after: 4, through: 7, []), "A run of no commits.")
+            "A range from the start of the log that lacks the first commit.")
+        try writeRefused(name, "none", message(after: 4, through: 7, []), "An empty commit list.")
         try writeRefused(
-            name, "twice", message(after: 4, through: 7, [commit, commit]), "A commit twice.")
+            name, "twice", message(after: 4, through: 7, [commit, commit]), "A duplicate commit.")
         let other = Author(node: TestMesh.bytes(8, 8), generation: WriterGeneration(1))
         try writeRefused(
             name, "author", message(after: 4, through: 7, [commit], other),
-            "A commit of another author than the run's.")
+            "A commit whose author differs from the message's.")
         var bytes = message(after: 4, through: 7, [commit])
         var listed = WireWriter()
         listed.count(1)
@@ -215,23 +224,24 @@ enum RecordVectors {
         more.author(good.author)
         try writeRefused(
             name, "author-unused", replacing(bytes, listed.bytes, more.bytes),
-            "An author in the table that nothing names.")
+            "An unused entry in the author table.")
         var none = WireWriter()
         none.count(0)
         bytes = replacing(bytes, listed.bytes, none.bytes)
         try writeRefused(
-            name, "author-missing", bytes, "A context that names no author of the table.")
+            name, "author-missing", bytes,
+            "A version vector whose author is missing from the author table.")
         let bare = Commit(
             header: commit.header, signature: commit.signature,
             proof: CommitProof(noneOf: commit.header), records: [])
         try `The vectors`().writeValid(
             name, named: "headers",
             message(after: 0, through: 0, [bare]),
-            "A header alone: evidence of what its author wrote, with none of it.")
+            "A signed commit header without its records.")
         var forged = message(after: 0, through: 0, [bare])
         forged[forged.count - 1] ^= 1
         try writeRefused(
-            name, "headers-forged", forged, "The same with another byte at its end.")
+            name, "headers-forged", forged, "A header-only commit with its last byte altered.")
     }
 
     /// Writes probes with invalid addresses.

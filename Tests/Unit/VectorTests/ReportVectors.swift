@@ -6,8 +6,7 @@ import MeshMembership
 import MeshReplication
 import MeshTesting
 
-/// Generates valid and invalid test vectors for a server's signed health report. In the files'
-/// names and descriptions, a "trouble" is a health code, and "room" is free disk space.
+/// Generates valid and invalid test vectors for a server's signed health report.
 enum ReportVectors {
     static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let report = try ServerReport(decoding: bytes)
@@ -36,31 +35,31 @@ enum ReportVectors {
             return ServerReport(key: key, mesh: mesh, version: version, content).encoded
         }
         let good = report { _ in }
-        try write("ok", "ok", good, "A server with little room, and a trouble of later programs.")
+        try write("ok", "ok", good, "A report with low disk space and an unknown health code.")
         try write(
             "troubles-order", "refused \(WireError.unordered("troubles"))",
-            report { $0.healthCodes.reverse() }, "Its troubles in another order.")
+            report { $0.healthCodes.reverse() }, "Health codes in descending order.")
         try write(
             "disk", "refused \(WireError.invalid("disk"))",
-            report { $0.disk = .init(free: 2, total: 1) }, "A disk with more room than it has.")
-        try write("backup", "ok", report { $0.isBackupOverdue = true }, "Its backup is overdue.")
+            report { $0.disk = .init(free: 2, total: 1) }, "Free disk space exceeds the total.")
+        try write("backup", "ok", report { $0.isBackupOverdue = true }, "An overdue backup.")
         try write(
             "relay-ok", "ok", report { $0.declinesRelay = true },
             "The same as report-ok, from a server that declines relayed reports.")
         // The details are the name's length, the name, 0 for a number, and 60 as a zigzag varint.
         let issue = ReportedIssue(
             code: "not_ready", subject: "", details: [7] + "seconds".utf8 + [0, 120])
-        try write("issues", "ok", report { $0.issues = [issue] }, "It has not been ready for 60 s.")
+        try write("issues", "ok", report { $0.issues = [issue] }, "A not_ready issue lasting 60 s.")
         var changed = good
         // Byte 57 is part of the free disk space, so the report decodes but its signature fails.
         changed[57] ^= 1
-        try write("changed", "refused \(Refusal.badSignature)", changed, "The first, changed.")
+        try write("changed", "refused \(Refusal.badSignature)", changed, "Altered after signing.")
         try write(
             "version", "refused \(WireError.invalid("report version"))", [2] + good.dropFirst(),
-            "Of another format.")
+            "Unsupported version 2.")
         try write(
             "truncated", "refused \(WireError.truncated(wanted: 64, left: 63))", good.dropLast(),
-            "The first, truncated by a byte.")
-        try write("trailing", "refused \(WireError.trailing(1))", good + [0], "Trailing by a byte.")
+            "A valid encoding with one truncated byte.")
+        try write("trailing", "refused \(WireError.trailing(1))", good + [0], "One trailing byte.")
     }
 }

@@ -29,23 +29,23 @@ enum RotationVectors {
         }
         func refused(_ error: TrustError) -> String { "refused \(error)" }
         try vector("root", "second-ok", "ok", second.encoded).write(
-            "Two versions; the second names another enrol key and a list of one ticket.")
+            "Root versions 1 and 2; version 2 has a new enrol key and allowlists one ticket.")
         let tail = Array(second.encoded.dropFirst(mesh.root.encoded.count))
         try vector(
             "root", "second-of-another", refused(.notASuccessor),
             try TestMesh(seed: 7).root.encoded + tail
-        ).write("The second version behind the first of another mesh.")
+        ).write("Root version 2, appended to version 1 of a different mesh.")
         try vector(
             "root", "second-alone",
             refused(.malformed("root document", .invalid("extensions"))), tail
-        ).write("The second version without the first.")
+        ).write("Root version 2 without version 1.")
         try vector("root-carried", "ok", "ok", second.bundle).write(
-            "The same with its list, as links and files carry it.")
+            "A root document bundled with its allowlist, as it is sent and stored.")
         var writer = WireWriter()
         writer.long(second.encoded)
         writer.long([UInt8](repeating: 0, count: 32))
         try vector("root-carried", "other-list", refused(.wrongAllowlist), writer.bytes).write(
-            "The same with another list than it names.")
+            "A bundle whose allowlist does not match the root document.")
         writer = WireWriter()
         writer.long(second.encoded)
         // An allowlist may have 524,288 entries of 32 bytes.
@@ -54,26 +54,26 @@ enum RotationVectors {
             "list of retained signatures", 524_289 * 32, limit: 524_288 * 32)
         try vector(
             "root-carried", "long-list", refused(.malformed("root document", tooLong)), writer.bytes
-        ).write("The same with only the length of a list that has one entry too many.")
+        ).write("A bundle whose allowlist length exceeds the limit by one entry.")
         try vector("certificate-later", "listed-ok", "ok", listed.encoded).write(
-            "A certificate by the retired key that the second version lists.")
+            "A certificate from a retired enrol key, with its ticket on the allowlist.")
         let unlisted = TestMesh.copy(of: mesh)
         // Skip the first ticket, which is on the allowlist.
         _ = unlisted.identity("till")
         try vector(
             "certificate-later", "unlisted", refused(.retiredEnrolKey),
             unlisted.identity("thief").certificate.encoded
-        ).write("A certificate by the retired key that it does not list.")
+        ).write("A certificate from a retired enrol key, with its ticket not on the allowlist.")
         let change = SecretDocument(
             MeshSecret(epoch: 2, value: TestMesh.bytes(3, 3)), key: mesh.enrol,
             mesh: mesh.root.meshID)
-        try vector("secret", "ok", "ok", change.encoded).write("The second epoch of the secret.")
+        try vector("secret", "ok", "ok", change.encoded).write("The mesh secret for epoch 2.")
         var changed = change.encoded
         changed[changed.count - 1] ^= 1
         try vector("secret", "bad-signature", refused(.badSignature("mesh secret")), changed)
-            .write("The same with its last bit changed.")
+            .write("A secret document with a flipped bit in its signature.")
         let foreign = SecretDocument(change.secret, key: newEnrolKey, mesh: mesh.root.meshID)
         try vector("secret", "unknown-key", refused(.unknownEnrolKey), foreign.encoded).write(
-            "The same by a key that the root document does not name.")
+            "A secret document signed by a key that is not in the root document.")
     }
 }

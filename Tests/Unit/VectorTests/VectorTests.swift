@@ -57,9 +57,7 @@ extension Vector {
 
 /// Pins the wire and file formats with the vectors in the folder `Vectors`. Each must decode and
 /// re-encode to the same bytes, or be refused with the recorded error. The `write` functions
-/// regenerate the files; their last argument is the description that goes into the file. In those
-/// descriptions, a "charter" is a publisher delegation, a "way back" is a pre-signed rollback, and
-/// a log that "stands" remains valid after a revocation.
+/// regenerate the files; their last argument is the description that goes into the file.
 @Suite struct `The vectors` {
     let mesh: TestMesh
 
@@ -195,11 +193,11 @@ extension Vector {
             first, delegation: delegation, mesh: mesh.root.meshID, signers: [key],
             presignedRollback: release)
         try writeValid(
-            "release", signed.encoded, "A charter, a release for two stages, a way back.")
+            "release", signed.encoded, "A delegation, a two-stage release and its rollback.")
         let base = ContentMessage.Base(manifest: release.manifest, chunks: [4..<5])
         let message = ContentMessage.get(
             7, release.manifest, .chunks([0..<2, 5..<6], base: base))
-        try writeValid("content-message", message.encoded, "Three chunks are wanted, with a base.")
+        try writeValid("content-message", message.encoded, "A delta request for three chunks.")
     }
 
     func writeValid(
@@ -225,7 +223,7 @@ extension Vector {
                 try Vector(
                     name: bad.name, format: format, expect: "refused \(error)", bytes: bytes
                 )
-                .write("The one above, \(fault) by a byte.")
+                .write("A valid encoding with one \(fault) byte.")
             }
         }
     }
@@ -251,13 +249,13 @@ extension Vector {
             proof: commit.proof.dropping([0: ids[0], 1: ids[1]]), records: [records[2]])
         let message = CommitsMessage(
             scope: commit.header.scope, author: author, after: 4, through: 7, commits: [part])
-        try writeValid("record", record.encoded, "A value that supersedes dot 41 of another node.")
+        try writeValid("record", record.encoded, "A put that supersedes another node's record 41.")
         try writeValid(
-            "commit-header", commit.header.encoded, "Three records of an author from sequence 5 on."
-        )
+            "commit-header", commit.header.encoded,
+            "A commit of three records, from sequence number 5.")
         try writeValid(
             "commits", message.encoded,
-            "The last of the three, with one hash for the two that are gone.")
+            "A commit's third record, with one Merkle hash in place of the first two.")
         try RecordVectors.writeInvalid(record, commit, message)
         try writeValid(
             "policy", NamespacePolicy.orders.encoded, "A log for each site, written by the site.")
@@ -271,18 +269,18 @@ extension Vector {
                 mesh: mesh.root.meshID)
         }
         try writeValid(
-            "policy-document", document(mesh.enrol).encoded, "The policy above, for `orders`.")
+            "policy-document", document(mesh.enrol).encoded, "The signed policy of `orders`.")
         let wronglySigned = document(mesh.revoke).encoded
         try Vector(
             name: "policy-document-unknown-key.txt", format: "policy-document",
             expect: "refused \(TrustError.unknownEnrolKey)", bytes: wronglySigned
-        ).write("The one above, signed by a key that enrols nobody.")
+        ).write("A policy document signed by a key that is not an enrol key.")
         var changed = document(mesh.enrol).encoded
         changed[6] ^= 1
         try Vector(
             name: "policy-document-bad-signature.txt", format: "policy-document",
             expect: "refused \(TrustError.badSignature("policy document"))", bytes: changed
-        ).write("The first, with another letter in the namespace's name.")
+        ).write("A policy document whose namespace was altered after signing.")
     }
 
     private func writePeerMessages(_ author: Author, _ key: SigningKey) throws {
@@ -303,7 +301,7 @@ extension Vector {
             .leaves(scope: 0, author: 7, [leaf]), .requests(scope: 0, author: 7, [leaf]),
         ]
         let turn = SyncTurn(parts)
-        try writeValid("turn", turn.encoded, "One part of each kind.")
+        try writeValid("turn", turn.encoded, "An anti-entropy message with every part type.")
         try LinkVectors.write()
         let presence = Presence(
             key: key, mesh: mesh.root.meshID, version: .init(incarnation: 7, counter: 8),
@@ -326,7 +324,7 @@ extension Vector {
                         .silent)),
             ])
         try writeValid(
-            "probe", probe.encoded, "A ping with one rumour of each kind, before it is sealed.")
+            "probe", probe.encoded, "An unencrypted ping with one gossip update of each kind.")
         try RecordVectors.writeAddresses(probe.encoded)
         let beacon = Beacon(
             epoch: 1, node: author.node, incarnation: Incarnation(start: 2, random: 7), port: 7374,
@@ -360,13 +358,13 @@ extension Vector {
             ], key: mesh.revoke, mesh: mesh.root.meshID)
         try writeValid(
             "revocation", revocation.encoded,
-            "Two logs of a server stand so far; of one the commits are listed.")
+            "A revocation with cutoffs for two logs; one also lists the commits that stay valid.")
         let tickets = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "", cutoffs: [],
             serials: [1, 2].map { [UInt8](repeating: $0, count: Ticket.serialByteCount) },
             key: mesh.revoke, mesh: mesh.root.meshID)
         try writeValid(
-            "revocation", named: "tickets", tickets.encoded, "Two tickets, and nothing stands.")
+            "revocation", named: "tickets", tickets.encoded, "Revokes two tickets; no cutoffs.")
         let part = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "stolen",
             span: .init(
@@ -378,8 +376,7 @@ extension Vector {
             key: mesh.revoke, mesh: mesh.root.meshID)
         try writeValid(
             "revocation", named: "part", part.encoded,
-            "One of several: it speaks of the logs after the first and up to the last that it names."
-        )
-        try writeValid("ticket", Array(ticket.text.utf8), "A ticket with a seed, as text.")
+            "One part of a split revocation, which covers only the logs in its stated range.")
+        try writeValid("ticket", Array(ticket.text.utf8), "A ticket file with one seed address.")
     }
 }
