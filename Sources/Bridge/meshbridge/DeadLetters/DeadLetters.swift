@@ -18,6 +18,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     typealias Replay = @Sendable (Payload, DeadLetterIndex.Entry) async throws -> String?
 
     private static var pollInterval: Duration { .seconds(2) }
+    /// How often `review` reloads the letters, applies erasures and drops unused replay histories.
     private static var reviewInterval: Duration { .seconds(15) }
     /// How long requests may keep the connector from its other work.
     private static var timeSlice: Duration { .seconds(1) }
@@ -58,9 +59,12 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func load() async throws {
         try await refresh()
         (queue, nextReview) = ([], .now)
+        // A snapshot of this connector's status and of those published at its site.
         let reading = monitor.reading
         if reading.condition.role == .standby {
-            // An active process of the same name has the same letters, and looks after them.
+            // An active process of the same name has the same letters, and looks after them. A
+            // `secondary` status is skipped, because its writer does not own the main status
+            // record.
             let own: ConnectorStatus = reading.status
             let hasActivePeer: Bool = reading.site.contains {
                 $0.name == own.name && $0.instance != own.instance && $0.secondary != true
@@ -99,7 +103,8 @@ actor DeadLetters<Payload: Codable & Sendable> {
         index.remove(id)
     }
 
-    /// Removes the letters that an erasure or a retraction covers.
+    /// Removes the letters whose records were erased, or retracted (voided because the server that
+    /// wrote them was revoked).
     func erase(_ event: FeedEvent) async throws {
         for letter in index.letters(voidedBy: event) {
             try await remove(letter.id)
@@ -109,7 +114,8 @@ actor DeadLetters<Payload: Codable & Sendable> {
 
     /// Marks dead letters as superseded, because their records have since received newer writes.
     ///
-    /// Timestamps alone would miss a write that stores nothing, such as deleting a missing key.
+    /// A replay also detects newer writes by comparing the record's timestamp with the letter's.
+    /// That misses a write that stores nothing, such as deleting a missing key, hence this mark.
     func supersede(_ records: [RecordAddress], before: DeadLetter? = nil)
         async throws
     {

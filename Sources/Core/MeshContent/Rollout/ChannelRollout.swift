@@ -37,6 +37,7 @@ package struct ChannelRollout: Sendable {
     package internal(set) var catalog = ReleaseCatalog()
     /// The manifests whose files are complete on disk.
     package private(set) var stored: Set<Digest>
+    /// The manifests (file lists of releases) whose files a publisher is uploading to this server.
     var uploads: Set<Digest> = []
     var damage: [Digest: ContentDamage]
     private var serving: ServingState
@@ -63,7 +64,8 @@ package struct ChannelRollout: Sendable {
     /// The manifest that is being downloaded.
     package var downloading: Digest? { download?.manifest }
 
-    /// Whether pages that were loaded from a formerly active release may still get its files.
+    /// Whether a formerly active release's files may still be served, for web pages that a browser
+    /// loaded from that release and still has open.
     package func keepsServing(_ number: ReleaseNumber) -> Bool {
         guard let active, let past = release(number), !server.isExcluded(from: past) else {
             return false
@@ -130,6 +132,7 @@ package struct ChannelRollout: Sendable {
         {
             return effects + serving.revert(to: due)
         }
+        // If the active release has failed its probe, return to the fallback.
         if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
             canActivate(fallback)
         {
@@ -218,6 +221,8 @@ package struct ChannelRollout: Sendable {
     /// Chooses the target and downloads it: first the release that is due, then each scheduled one.
     private mutating func retarget(at time: RolloutTime) -> [RolloutEffect] {
         let floor = floor
+        // The candidates are the newer releases that this server may use, and the active release if
+        // it has to be reloaded.
         let open = catalog.releases.reversed().prefix { $0.number >= floor }.filter { release in
             catalog.isOpen(release, to: server) && !server.isExcluded(from: release)
                 && (release.number > floor || needsReload(release))
@@ -226,6 +231,7 @@ package struct ChannelRollout: Sendable {
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
         let due: Release? =
             timeline.current ?? earlyRelease.flatMap { dueRelease(before: $0, at: time) }
+        // Prefer the due release, then a scheduled one that lacks files, then the next scheduled.
         let next: Release? = due ?? missing ?? timeline.upcoming.first
         if next != target?.release {
             target = next.map { Target(release: $0, isDue: false) }
@@ -237,6 +243,7 @@ package struct ChannelRollout: Sendable {
         }
 
         var effects: [RolloutEffect] = []
+        // Download the target. If this server lacks nothing itself, prefetch for the sites.
         var needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
         if needed == nil, missing == nil { needed = neededBySites(above: floor) }
         // One download at a time: partial files take space that the needed release may require.

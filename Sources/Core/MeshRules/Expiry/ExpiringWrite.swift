@@ -3,8 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Adds expiry information to a write. An *automatic* record is one that no client asked for: the
-/// tombstone of an expired key, or an unchanged field that is repeated with a new lifetime.
+/// Adds expiry information to a write, as *extensions*: optional tagged values in the record, each
+/// an `Extensions.Field`. If a JSON object is merged member by member, each member has its own
+/// record, and `part` is the member's name. An empty `part` stands for the whole key.
+///
+/// An *automatic* record is one that no client asked for: the tombstone of an expired key, or an
+/// unchanged member that is written again with a new lifetime.
 extension PartialWrite {
     func with(_ lifetime: Lifetime?, isAutomatic: Bool = false) -> PartialWrite {
         var write: PartialWrite = self
@@ -30,8 +34,8 @@ extension PartialWrite {
         return lifetime.map { all.setting($0.field) } ?? all
     }
 
-    /// An automatic record keeps the timestamp of the version that it replaces, so that a
-    /// concurrent write wins over it in every release. Returns nil for other records.
+    /// An automatic record keeps the timestamp of the version that it replaces, so a concurrent
+    /// write wins even on older servers that know nothing of expiry. Returns nil for other records.
     func inheritedStamp(from live: @autoclosure () -> [HeldVersion]) -> HybridTime? {
         guard isAutomatic else { return nil }
         return live().filter { part.isEmpty || $0.record.part == part }.map(\.record.stamp).max()

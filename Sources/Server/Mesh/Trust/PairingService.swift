@@ -10,9 +10,9 @@ internal import Synchronization
 /// Pairs a device, such as a phone, with the console: a URL (link) carries a single-use code, which
 /// the device exchanges for a read-only session token. Every method may read the database.
 ///
-/// A code exists only in this server's memory, or each replica could accept it once. A session's
-/// *parent* is the token that paired it. A session's last grant only marks it as a session, and is
-/// left out of a `SessionView`.
+/// A code exists only in this server's memory. If it were replicated, each server could accept it
+/// once. A session's *parent* is the token that requested the pairing. The last grant (permission)
+/// of a session token is a `SessionMark`, which allows nothing, so a `SessionView` omits it.
 package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
     private static let linkSecondsMax: Int = 900
@@ -30,7 +30,8 @@ package final class PairingService: Sendable {
 
     private var tokens: SiteTokens { SiteTokens(store: store) }
 
-    /// - Parameter links: makes the links that carry a code.
+    /// Creates a code. `links` builds the URLs that carry it, and `isPersistent` says whether the
+    /// device's browser may store the session.
     package func offer(
         _ request: PairingRequest, by access: Access, isPersistent: Bool,
         links: (String) throws -> [PairingView.Link]

@@ -5,11 +5,15 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Writes the rows of commits and of lost records (`damage`), and restores what other rows imply:
-/// Merkle trees, and a log's first and last commit. `DatabaseRebuild` handles corrupt pages.
+/// Writes commit rows, tracks the records to refetch from peers, and rebuilds data that can be
+/// derived from other rows: Merkle trees, and a log's first and last commit. Corrupt SQLite pages
+/// are handled by `DatabaseRebuild` instead.
 ///
-/// The table `batch` holds commits, `beginning` a copy of each log's first header, and `dirty` the
-/// Merkle leaves to rehash. A record is live if `gone` is NULL.
+/// The table `damage` lists the sequence numbers to refetch. Each is either a *hole*, whose record
+/// is lost, or *unproven*: the record exists, but its commit's Merkle proof must be refetched.
+///
+/// The table `batch` holds commits, `beginning` a copy of each log's first header, `node` the
+/// Merkle tree nodes, and `dirty` the leaves to rehash. A record is live if `gone` is NULL.
 enum SQLiteRepair {
     /// Discards every Merkle tree, so that it is recomputed from the records on its next use.
     static func resetDigests(_ db: Database) throws {
@@ -67,7 +71,7 @@ enum SQLiteRepair {
             .sequence(range.upperBound))
     }
 
-    /// Removes a range from the sequence numbers that have to be refetched.
+    /// Removes a range from `damage`, both its holes and its unproven records.
     static func clearHoles(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",

@@ -8,6 +8,9 @@ internal import MeshTrust
 
 /// Removes the rows covered by erasures, an operator's signed orders to destroy some keys' records.
 /// Its methods block, so call them on a reader thread.
+///
+/// A *loser* is a commit that was set aside after a fork, in which one log got two conflicting
+/// histories. A file's *parts* are its chunk and upload marker records, which have their own keys.
 package struct Eraser: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -61,6 +64,7 @@ package struct Eraser: Sendable {
         for node in try store.logs.nodesWithLosers() {
             try trimLosers(of: node, in: scope, erasures)
         }
+        // Empty evidence means no trusted clock, so this removes erased records but none by age.
         try DiscardedRecords(store).prune(by: PurgeEvidence(), using: writer)
     }
 
@@ -72,6 +76,7 @@ package struct Eraser: Sendable {
 
     private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
         let mesh = store.identity.root.meshID
+        // The paging cursor: the number of the last loser read, or 0 at the start.
         var after: UInt64 = 0
         while true {
             let page = try store.read {
@@ -83,6 +88,7 @@ package struct Eraser: Sendable {
                 guard let commit = message.commits.first,
                     let rest = erasures.removing(from: commit)
                 else { continue }
+                // The empty range (0, 0] marks a standalone commit that does not advance its log.
                 let replacement = CommitsMessage(
                     scope: scope, author: message.author, after: 0, through: 0, commits: [rest])
                 try writer.purges.run(.replaceLoser(commit.header.id(in: mesh), with: replacement))
