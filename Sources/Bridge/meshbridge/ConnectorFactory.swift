@@ -5,7 +5,8 @@ import MeshBridgeCore
 func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
     let encoder = CloudEventEncoder(identity)
     let client = identity.clientName(of: settings.name)
-    // This keys the sink's progress. It omits the bridge's name, so a replacement bridge finds it.
+    // This keys the sink's progress. It omits the bridge's name, so that a standby or a replacement
+    // finds the same progress.
     let owner = "\(identity.site)/\(settings.name)"
     return switch settings.target {
     case .postgres(let target):

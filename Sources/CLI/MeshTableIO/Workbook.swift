@@ -54,7 +54,8 @@ final class Workbook {
         formats.indices.contains(style) ? formats[style] : general
     }
 
-    /// Assesses a sheet's saved formula results. This scans the whole sheet, so it is cached.
+    /// Assesses a sheet's saved formula results. The first call reads the whole sheet, whose
+    /// calculation flag comes after its rows.
     func formulaTrust(of sheet: Sheet) throws -> FormulaTrust {
         if let known = trustByPath[sheet.path] { return known }
         var trust = FormulaTrust(needsCalculation: needsCalculation)

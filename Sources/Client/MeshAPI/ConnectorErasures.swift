@@ -18,7 +18,8 @@ package struct ConnectorErasures: Codable, Equatable, Sendable {
         namespaces.contains(namespace) && (sites.isEmpty || site.map(sites.contains) ?? true)
     }
 
-    /// A receipt's key is this prefix and the scope. Its value says how many erasures are done.
+    /// A receipt's key is this prefix and the scope. Its value is the entry `erasures` of that
+    /// scope's feed progress.
     package static func receiptPrefix(bridge: String, connector: String) -> String {
         "erased/\(bridge)/\(connector)/"
     }

@@ -68,7 +68,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case exists
     case wrongMerge = "wrong_merge"
     case counterFull = "counter_full"
-    /// A decrement would take a bounded counter below zero.
+    /// A decrement could take a bounded counter below zero.
     case floor
     case ambiguous
     case notHandedOver = "not_handed_over"

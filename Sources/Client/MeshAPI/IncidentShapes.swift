@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An event, such as a restored disk, that may have lost or duplicated `count` writes of a server.
+/// Damage of one kind to `count` writes of one server, such as a rollback or an oversold counter.
 /// `count` is a lower bound unless `complete`. `noticed` and `acknowledged` are Unix milliseconds.
 package struct IncidentView: Codable, Hashable, Sendable {
     package struct Record: Codable, Hashable, Sendable {

@@ -55,7 +55,8 @@ public actor SiteClient {
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
 
-    /// Runs `work` on one server, and on the next if that is unreachable or unavailable.
+    /// Runs `work` on one server, and on the next if that is unreachable or temporarily
+    /// unavailable.
     ///
     /// All writes in one call share an idempotency key. Write only once per call, and use `batch`
     /// for several records.

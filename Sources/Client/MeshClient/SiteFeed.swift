@@ -63,7 +63,8 @@ public struct SiteFeed: AsyncSequence, Sendable {
 
         private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
             if server == nil, let (url, client) = await site.preferredWithProbe() {
-                // Rank the server last in case the request fails. Its first line restores it.
+                // Rank the server last in case the request fails. Its first line ranks it first
+                // again.
                 await site.demote(url)
                 let lines = try await client.changes(since: cursor, namespace: namespace)
                 var iterator = lines.makeAsyncIterator()

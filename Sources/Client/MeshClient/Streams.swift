@@ -71,8 +71,8 @@ struct ResponseParts: AsyncSequence, Sendable {
         mutating func next(
             isolation: isolated (any Actor)?
         ) async throws -> HTTPConnection.Part? {
-            // Avoid `take()`: Swift 6.3 miscompiles it when this code is inlined into an app, which
-            // is built without the workaround flag in our Package.swift.
+            // Avoid `take()`, which Swift 6.3 miscompiles here. An app's own modules are built
+            // without the workaround flag in our Package.swift.
             if let part = first {
                 first = nil
                 return part

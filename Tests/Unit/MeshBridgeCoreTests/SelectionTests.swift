@@ -57,7 +57,7 @@ import Testing
         }
         let first = try write(from: "a", position: "5")
         // `{id}` in the key stays the broker's message ID. The event's own `source` and `id` form
-        // `messageID`, which detects duplicates. An event from the bridge itself is skipped.
+        // `messageID`, which detects duplicates. An event from this mesh is skipped.
         #expect(first?.key == "5")
         #expect(try write(from: "a", position: "6")?.messageID == first?.messageID)
         #expect(try write(from: "b", position: "5")?.messageID != first?.messageID)

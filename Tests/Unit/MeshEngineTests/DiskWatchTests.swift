@@ -23,8 +23,9 @@ private struct DiskHarness {
     }
 }
 
-/// `DiskWatch` probes the disk every second. It reports a stall if a probe hangs for 3.5 s or a
-/// database write for 20 s. The tests supply the probes' results in virtual time.
+/// `DiskWatch` probes the disk every second. It reports a stall if a probe hangs for 3.5 s while no
+/// database write completes, or if such a write hangs for 20 s. The tests supply the probes'
+/// results in virtual time.
 @Suite struct DiskWatchTests {
     @Test func `an idle disk is written twice a minute`() {
         var harness = DiskHarness()

@@ -163,8 +163,8 @@ import Testing
         #expect(harness.engine.reports.all.values.first?.isFresh(now: harness.now) == false)
     }
 
-    /// A beacon is a server's announcement on the LAN. One that another process has signed with
-    /// this server's key reveals that a copy of the server is running.
+    /// A beacon is a server's announcement on the LAN. One that another process has sent under this
+    /// server's node ID reveals that a copy of the server is running.
     @Test func `list a duplicate of their server while its beacons arrive`() {
         var harness = EngineHarness(own)
         let (_, _) = harness.link(centre, dialled: true)

@@ -148,7 +148,7 @@ import Testing
                     waiting[site] = nil
                 }
             }
-            // The balancer and the flooding host each get half of the 64 handshake slots.
+            // The balancer gets at most half of the 64 handshake slots.
             #expect(admitted.count <= 32)
             for connection in admitted { slots.release(connection) }
             now = now.advanced(by: .seconds(1))

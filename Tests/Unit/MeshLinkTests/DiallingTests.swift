@@ -15,7 +15,8 @@ import Testing
             #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(seconds))
             history.timedOut(address)
         }
-        // After a success, the timeout is twice the time that the connection took.
+        // After a success, the timeout is at least twice the time that the connection took, up to
+        // four times the base.
         history.connected(address, at: address, after: .seconds(3))
         #expect(history.timeout(for: address, base: .seconds(2)) == .seconds(6))
     }

@@ -7,8 +7,9 @@ import MeshTesting
 import Testing
 
 /// Runs the SWIM membership protocol on numbered hosts in a simulated network. It must detect real
-/// failures quickly, and never declare a running member `away` (SWIM's dead). A presence is a
-/// member's signed statement of its own status; the tests forge one by signing it for another mesh.
+/// failures quickly, and not declare a running, reachable member `away` (SWIM's dead). A presence
+/// is a member's signed statement of its own status; the tests forge one by signing it for another
+/// mesh.
 @Suite struct `Members of a site` {
     @Test(arguments: 0..<10)
     func `detect a crash within three seconds, and a restart within one`(seed: UInt64) {

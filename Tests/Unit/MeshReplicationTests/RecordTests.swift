@@ -184,7 +184,6 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         var snapshots: [Writer?] = Array(repeating: nil, count: count)
         for number in 0..<writes {
             let index = Int(generator.next() % UInt64(count))
-            // One step in eight takes a snapshot, and one in eight restores it.
             switch generator.next() % 8 {
             case 0: snapshots[index] = writers[index]
             case 1:

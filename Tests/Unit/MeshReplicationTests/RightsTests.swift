@@ -41,7 +41,6 @@ import Testing
             for step in 0..<400 {
                 let (one, other) = (Int(random.next() % 4), Int(random.next() % 4))
                 let amount = Int64(1 + random.next() % 5)
-                // 0 adds, 1 transfers rights, 2 replicates a cell, and the rest subtract.
                 switch random.next() % 5 {
                 case 0:
                     servers[one].add(step, amount)

@@ -26,9 +26,9 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
     }
 }
 
-/// A counter with a floor never falls below zero, because a server may subtract only its *rights*:
-/// what it has added itself or received from another. The last string of `add` and `sell` is the
-/// idempotency key.
+/// Decrements with a floor do not take a counter below zero, because a server may subtract only its
+/// *rights*: what it has added itself or received from another. The last string of `add` and `sell`
+/// is the idempotency key.
 @Suite struct `A counter with a floor` {
     @Test(arguments: StoreKind.allCases)
     func `is never oversold during a network partition`(

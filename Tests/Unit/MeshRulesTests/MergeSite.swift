@@ -19,7 +19,7 @@ private let namespaces: [String: NamespacePolicy] = [
 ]
 
 extension Store {
-    /// Increments a counter in `stock`. The third argument is the idempotency key.
+    /// Increments a counter in `stock`.
     func add(
         _ key: String, _ amount: Int64, _ idempotencyKey: String, hasFloor: Bool = false
     ) async throws -> Receipt? {

@@ -78,8 +78,8 @@ private struct Fleet {
 }
 
 /// The centre publishes purge lists of the records whose retention has ended, and each server then
-/// removes them. Listing runs weekly, so tests wait 8 days for it. Neither a wrong clock nor a
-/// forged list may destroy data early. `orders` is append-only, and `carts` holds mutable values.
+/// removes them. Listing runs weekly, so tests wait 8 days for it. The tests include wrong clocks
+/// and forged lists. `orders` is append-only, and `carts` holds mutable values.
 @Suite struct PurgeTests {
     @Test func `an entry stays until the centre has stored it for the period`() async throws {
         let fleet = try await Fleet()

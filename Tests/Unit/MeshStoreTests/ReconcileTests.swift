@@ -170,7 +170,6 @@ private let policies: [String: NamespacePolicy] = [
             var generator = SeededGenerator(seed: UInt64(seed))
             for _ in 0..<60 {
                 let store = stores[Int(generator.next() % 2)]
-                // One step in five syncs, one deletes a key, and three write one.
                 switch generator.next() % 5 {
                 case 0:
                     #expect(

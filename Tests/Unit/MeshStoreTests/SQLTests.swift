@@ -44,7 +44,6 @@ import Testing
         #expect(rows == [[1, 7, 8], [2, 7, 8]])
         let first = try #require(sqlite3_next_stmt(db.handle, nil))
         let prepared = Array(sequence(first: first) { sqlite3_next_stmt(db.handle, $0) })
-        // The cache holds at most 192 statements.
         #expect(prepared.count <= 192)
     }
 

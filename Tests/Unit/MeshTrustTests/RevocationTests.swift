@@ -115,7 +115,8 @@ import Testing
             let decoded = try Revocation(decoding: part.encoded, root: mesh.root)
             #expect(decoded == part)
             logs.add(decoded)
-            // Generation 3 belongs to the first part, which is added last.
+            // Each part affects only its own span. Generation 3 belongs to the first part, which is
+            // added last.
             let isLast = part == parts[0]
             #expect(
                 (logs.end(of: Author(node: node, generation: WriterGeneration(3)), in: scope) == 4)

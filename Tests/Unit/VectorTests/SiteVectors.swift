@@ -8,9 +8,9 @@ import Testing
 /// Generates valid and invalid test vectors for client tokens, diagnostic requests (inquiries) and
 /// server URLs.
 ///
-/// `replacing` corrupts one byte, which it finds by the length prefix or other bytes that follow.
-/// It changes a grant's permission from 2 (add) to the undefined 4, an inquiry's topic from 2
-/// (`why`) to the undefined 9, and a response's HTTP status from 200 to 100.
+/// The numeric arguments of `replacing` are a byte to corrupt and the bytes that follow it. They
+/// change a grant's permission from 2 (add) to the undefined 4, an inquiry's topic from 2 (`why`)
+/// to the undefined 9, and a response's HTTP status from 200 to 100.
 enum SiteVectors {
     static func write() throws {
         let grants = try ["orders:a:till-4/", "*:r"].map { try #require(AppGrant($0)) }

@@ -13,7 +13,8 @@ package struct ConnectorCondition: Sendable {
         case disconnected
     }
 
-    /// The base status, to which `status` adds pauses, data loss and responses to requests.
+    /// The base status, to which `status` adds pauses, data loss and responses to requests. It can
+    /// already hold the response to a reload.
     package var reported: ConnectorStatus
     package var role = Role.disconnected
     /// Why the connector has paused itself.

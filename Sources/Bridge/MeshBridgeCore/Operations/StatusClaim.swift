@@ -13,7 +13,8 @@ package struct StatusClaim: Sendable {
 
     package static let reportInterval = Duration.seconds(15)
     private static let silenceMax = reportInterval * 3
-    /// How many overwrites prove a duplicate. A single one can happen during a normal handover.
+    /// How many overwrites prove a duplicate. A single one can be a predecessor's late write, or a
+    /// newcomer's first report.
     private static let duplicateThreshold = 2
 
     private struct SeenStatus {

@@ -27,7 +27,8 @@ package struct ReadAhead: Sendable {
     package mutating func add(_ page: FeedPage) {
         open.add(page)
         if page.events.contains(where: { $0.type == .reset }) { isResetting = true }
-        // End the batch with the reset, which is done only if a batch's last page has caught up.
+        // Close the batch when a reset ends, because a requested snapshot counts as done only after
+        // a batch whose last page has caught up.
         let endsReset = page.caughtUp && exchange(&isResetting, with: false)
         if open.isFull || endsReset { closed.append(exchange(&open, with: PageBatch())) }
     }

@@ -47,7 +47,8 @@ struct PostgresProgress {
             if createdTables.contains(table) { try setMetadata(creation, to: current) }
             let known = try metadata(own)
             if known == current { continue }
-            // A sink resends everything when its settings' stored hashes differ, so blank them.
+            // Without valid metadata of its own, a sink uses that of the table's creator. A sink
+            // resends everything when its settings' stored hashes differ, so blank them.
             if try known?.hasPrefix(database) == true || metadata(creation) == current {
                 try connection.query(
                     """

@@ -72,8 +72,8 @@ final class PostgresRow {
                 """, parameters: arrays, isPrepared: true)
     }
 
-    /// The upsert clause. It skips unchanged rows, which a sink can resend after a pause. Rows are
-    /// compared as text, so that 4.5 and 4.50 differ.
+    /// The upsert clause. It skips unchanged rows, because a paused sink commits rows ahead of its
+    /// progress, and may send them again. Rows are compared as text, so that 4.5 and 4.50 differ.
     private static func replacement(of columns: [String]) -> String {
         func list(_ prefix: String) -> String {
             columns.map { prefix + $0 }.joined(separator: ", ")

@@ -160,7 +160,8 @@ struct PostgresSchema {
         }
     }
 
-    /// Returns SQL that adds missing columns. Throws if one has another type, which might round.
+    /// Returns SQL that adds missing columns. Throws if a column exists with another type, to which
+    /// PostgreSQL might round the values.
     private func additions(to table: Table) throws -> [String] {
         try table.columns.compactMap { column in
             let name = PostgresConnection.identifier(column.name)

@@ -83,7 +83,7 @@ final class RabbitMQConnection {
     }
 
     private func openChannel() throws {
-        channel = channel % 2 + 1  // Alternates between the channels 1 and 2.
+        channel = channel % 2 + 1
         try call { _ in amqp_channel_open(handle, channel) }
     }
 

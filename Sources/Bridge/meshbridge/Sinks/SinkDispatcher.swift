@@ -180,8 +180,8 @@ actor SinkDispatcher {
             throw failure
         }
         // Some brokers disconnect after each refusal, so reconnect without a back-off. A
-        // misconfigured sink then pauses quickly, which keeps its valid events from becoming dead
-        // letters.
+        // misconfigured sink then pauses sooner. If the target is repaired before the pause, the
+        // valid events that it has refused become dead letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 

@@ -85,7 +85,8 @@ struct FolderSnapshot {
         if let wait = waits.max(), wait > 0 { try await Task.sleep(for: .seconds(wait)) }
     }
 
-    /// Fails if a file has changed, appeared or vanished since, or is open for writing.
+    /// Fails if a file has changed, appeared or vanished since, or is open for writing, such as a
+    /// stalled copy. It sees only the processes that this user may inspect.
     func check() throws {
         let writer = openForWriting()
         let current = try FolderSnapshot(root, options).files

@@ -5,7 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// A file in the key directory that lists the servers which the operator has approved.
+/// A file in the key directory that lists the approvals of servers that it has signed.
 ///
 /// Rotating the enrol key invalidates every approval that the rotation does not list. This file
 /// supplies the approvals of servers that have not reached the centre yet.

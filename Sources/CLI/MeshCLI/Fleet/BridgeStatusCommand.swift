@@ -109,7 +109,8 @@ private struct ConnectorRow: Encodable {
             }
         }
         if let blocking = status.blocking, status.state == .retrying {
-            // Suggest skipping the event only if the target rejected it, and is not just failing.
+            // Suggest skipping the event only after a refusal. Any other failure may be the
+            // target's own.
             let isRefused: Bool = status.pausedBy == .connector && !status.isStale(nowMs: nowMs)
             let advice: String = "; if the event itself is at fault, see 'meshctl bridge skip'"
             notes.append("waiting at \(blocking.label)" + (isRefused ? advice : ""))

@@ -85,7 +85,7 @@ struct PartitionPlanner {
         }
     }
 
-    /// Rejects a name that any site has had. A new shard with it would be mistaken for an old one.
+    /// Rejects a name that any site has had. A new shard with it could look older than it is.
     func requireUnused(_ site: String) async throws {
         var isUsed = site == view.centre
         do { isUsed = try await !client.peers(site: site).peers.isEmpty || isUsed } catch let

@@ -14,7 +14,8 @@ struct ReinstatedServers {
     let folder: KeyDirectory
     let client: NodeClient
 
-    /// Throws if the site has such a host. Only warns if the token may not fetch certificates.
+    /// Throws if the site has such a host. Only warns if the token may not fetch certificates,
+    /// because a split needs only a read token.
     func requireNone(in site: String) async throws {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {

@@ -178,7 +178,8 @@ struct Erase: AsyncParsableCommand {
         }
     }
 
-    /// Returns the erasure's cutoff: the earlier clock, so that a fast one erases no future writes.
+    /// Returns the erasure's cutoff: the earlier clock, so that neither clock alone can erase
+    /// future writes.
     private static func time(checkedAgainst server: UInt64) throws -> UInt64 {
         let own = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         let skew = max(own, server) - min(own, server)

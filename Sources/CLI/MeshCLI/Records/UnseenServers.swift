@@ -7,8 +7,9 @@ import MeshTrust
 
 /// The servers that were issued an enrolment ticket, but have no valid certificate at the centre.
 ///
-/// The ticket may be unused, or its server may be running at an offline site. Such a server may
-/// hold data, so the progress report of an erasure must count it as unconfirmed.
+/// The ticket may be unused, or its server may have joined at an offline site, or have been offline
+/// since the centre was rebuilt. Such a server may hold data, so the progress report of an erasure
+/// must count it as unconfirmed.
 struct UnseenServers {
     /// The certificates at one shard of the centre.
     struct Partition {

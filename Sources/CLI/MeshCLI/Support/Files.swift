@@ -70,7 +70,8 @@ final class OpenFile {
         try OpenFile(open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), name: directory).sync()
     }
 
-    /// Waits for the descriptor after `EINTR` or `EAGAIN`, as an inherited pipe may not block.
+    /// Waits for the descriptor after `EINTR` or `EAGAIN`, as an inherited pipe may be
+    /// non-blocking.
     private func retry(_ verb: String, when event: CInt) throws {
         guard errno == EINTR || errno == EAGAIN else { throw Failure.system(verb, name) }
         var waiting = pollfd(fd: descriptor, events: Int16(event), revents: 0)

@@ -163,9 +163,10 @@ struct RotationPlan {
         }
     }
 
-    /// Keeps all valid policies, even superseded ones: those still authorise earlier retention
-    /// purges, and apply again if their successor is excluded. This reads the raw records, because
-    /// `/v1/namespaces` omits policies that differ only in their options.
+    /// Keeps all valid policies, even superseded ones. One with a retention period still authorises
+    /// earlier purges, and the latest valid one applies again if its successor is excluded. This
+    /// reads the raw records, because `/v1/namespaces` omits policies that differ only in their
+    /// options.
     private mutating func collectPolicies(_ client: NodeClient) async throws {
         var after: String?
         repeat {

@@ -94,7 +94,8 @@ extension Table {
                 }
                 if header.row.count > fallback?.header.row.count ?? 0 { fallback = table }
             }
-            // A text may fail only because the separator is wrong, but a sheet's error is real.
+            // A failure in a text may just mean that the separator is wrong. In a sheet it may hide
+            // the header.
             if case .sheet = candidate.origin, let failure = sample.failure { throw failure }
             if failure == nil || sample.failure?.isRowLimit == true { failure = sample.failure }
             let widest = sample.rows.prefix(10).max { $0.filledCount < $1.filledCount }

@@ -2,8 +2,9 @@
 
 /// Decides whether the results that were saved with a sheet's formulas can be trusted.
 ///
-/// Libraries that write xlsx cannot evaluate formulas. They flag the sheet for calculation, and
-/// save 0 or nothing unless given a result. So zeros are placeholders if no result is non-zero.
+/// Many libraries that write xlsx cannot evaluate formulas. They flag the sheet for calculation,
+/// and save 0 or nothing unless given a result. In such a sheet, zeros count as placeholders only
+/// if there is no other result.
 package struct FormulaTrust {
     /// Whether the workbook or the sheet says that it has yet to be calculated.
     package var needsCalculation: Bool
