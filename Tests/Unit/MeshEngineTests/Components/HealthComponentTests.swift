@@ -34,8 +34,7 @@ import Testing
     }
 
     @Test(arguments: [0, 60])
-    func `withhold a centre's disputed time until a second site settles it`(after seconds: Int)
-    {
+    func `withhold a centre's disputed time until a second site settles it`(after seconds: Int) {
         let centre = f.mesh.identity("c", site: "hq", central: true).certificate
         f.links = LinkTable(own: centre, limits: EngineLimits())
         var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)

@@ -30,7 +30,8 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.writer.author.newEpoch == nil)
     }
 
-    @Test func `begins a distinct generation each time that it rewrites discarded records`() throws {
+    @Test func `begins a distinct generation each time that it rewrites discarded records`() throws
+    {
         var fixture = try RulesFixture()
         var generations: Set<WriterGeneration> = [RulesFixture.generation]
         for _ in 0..<3 {
