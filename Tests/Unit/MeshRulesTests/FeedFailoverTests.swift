@@ -79,6 +79,20 @@ private let orders = Scope("orders@site/s1")!
         #expect(again == ["a", "early", "late"])
     }
 
+    @Test func `receives the winning write although a concurrent one arrives later`() async throws {
+        let (mesh, one, two) = try await stores(.sqlite)
+        let before = try [one, two].map(latestBookmark)
+        try await one.put(prices, "a", "1")
+        try await two.put(prices, "a", "2")
+        #expect(try await one.reconcile(with: two) != nil)
+        // The winner's server sends both writes. The other stored the winner last, and sends one.
+        let counts = try zip([one, two], before).compactMap { store, bookmark in
+            try deliveredKeys(store, after: bookmark, of: store)?.count
+        }
+        #expect(counts.sorted() == [1, 2])
+        withExtendedLifetime(mesh) {}
+    }
+
     @Test func `receives a log entry once although both servers stored it`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let before = try latestBookmark(one)

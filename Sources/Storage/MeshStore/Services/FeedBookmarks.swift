@@ -57,22 +57,27 @@ package struct ConsumerStart: Sendable {
 
     package init(at position: FeedPosition) { self.position = position }
 
-    /// Returns nil if the consumer needs no event for an entry.
+    /// Returns nil if the consumer needs no event for an entry. The version that a read returns is
+    /// not skipped for a later sibling, because these consumers may act on an event's cause.
     func change(
         for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
     ) -> StoredChange? {
         let (scope, key, version) = entry.parts
+        let state: KeyState? = versions.isEmpty ? nil : KeyState(key, versions)
         if let version {
             guard !isDelivered(version, in: scope),
                 ScopeFollower.needsEvent(
                     version, among: versions,
                     wasSent: { $0.position < version.position || isDelivered($0, in: scope) },
-                    willFollow: { $0.position > version.position && !isDelivered($0, in: scope) })
+                    willFollow: {
+                        $0.position > version.position && !isDelivered($0, in: scope)
+                            && $0.position == state?.versions.first?.position
+                    })
             else { return nil }
         }
         return StoredChange(
             scope: scope, key: key, version: version, position: entry.position,
-            state: versions.isEmpty ? nil : KeyState(key, versions), removal: removal)
+            state: state, removal: removal)
     }
 
     private func isDelivered(_ version: StoredVersion, in scope: Scope) -> Bool {
