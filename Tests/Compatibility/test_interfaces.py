@@ -23,6 +23,13 @@ def test_swift_code_for_a_release_compiles(source):
     assert symbols.compiles(source, BIN)
 
 
+def test_a_renamed_swift_type_needs_an_alias_and_all_its_members():
+    released = {"swift M struct Old", "swift M.Old let next: Old", "swift M.Old let size: Int"}
+    renamed = {"swift M struct New", "swift M.New let next: New"}
+    assert set(interface.broken(released, renamed)) == released
+    assert set(interface.broken(released, renamed | {"swift M typealias Old = New"})) == {"swift M.Old let size: Int"}
+
+
 def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additions(sandbox):
     copy = shutil.copytree(TOP / "Sources/Client", sandbox.path / "Sources/Client")
     shutil.copy(TOP / "package.json", sandbox.path)

@@ -8,8 +8,8 @@ public typealias AnswerLines = ResponseLines
 
 extension NodeClient {
     /// The former name of `init(_:timeout:)`.
-    @available(*, deprecated, renamed: "init(_:timeout:)")
-    public init(_ endpoint: Endpoint, patience: Duration?) {
+    @available(*, deprecated, renamed: "init(_:timeout:)") @_disfavoredOverload
+    public init(_ endpoint: Endpoint, patience: Duration? = nil) {
         self.init(endpoint, timeout: patience)
     }
 

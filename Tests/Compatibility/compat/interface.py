@@ -19,10 +19,13 @@ def read(pattern: str) -> set[str]:
 
 def broken(released: set[str], current: set[str]) -> Iterator[str]:
     """Released entries that are gone, and arguments that a released command or function now requires."""
+    # A released type may have become an alias, whose target must then offer all of its members.
+    aliases = symbols.aliases(current - released)
     for line in released - current:
         if line.startswith("swift "):
-            owner = " ".join(line.split()[:2])
-            if not any(symbols.accepts(other, line) for other in current if other.startswith(owner)):
+            wanted = symbols.resolve(line, aliases)
+            owner = " ".join(wanted.split()[:2])
+            if not any(symbols.accepts(other, wanted) for other in current if other.startswith(owner)):
                 yield line
         elif not line.startswith("required "):
             yield line

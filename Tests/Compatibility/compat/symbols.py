@@ -65,6 +65,16 @@ def collect(build: Path) -> set[str]:
     return lines
 
 
+def aliases(lines: set[str]) -> dict[str, str]:
+    """The type that each top-level type alias names."""
+    matches = (re.fullmatch(r"swift \w+ typealias (\w+) = (\w+)", line) for line in lines)
+    return {match[1]: match[2] for match in matches if match}
+
+
+def resolve(line: str, aliases: dict[str, str]) -> str:
+    return re.sub(r"\w+", lambda word: aliases.get(word[0], word[0]), line)
+
+
 def parameters(line: str) -> tuple[str, list[str], str] | None:
     """Split a function into its head, its parameters and the rest."""
     head, _, rest = line.partition("(")
