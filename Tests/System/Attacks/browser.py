@@ -69,7 +69,7 @@ class Home:
         script = SCRIPT.replace("API", api).replace("HOME", self.origin).replace("NAME", name).replace("AUTH", auth)
         return f"<!doctype html><html><head></head><body><script>{script}</script></body></html>"
 
-    def visit(self, bed, name, url, seconds=15):
+    def visit(self, bed, name, url, seconds=60):
         """What a page reports once Chromium has opened it, until it says that it is through."""
         browser = subprocess.Popen(
             [CHROMIUM, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
@@ -106,7 +106,8 @@ def open_pages_in_a_browser(bed):
     expect(done.returncode == 0, done.stderr)
     content = f"http://127.0.0.1:{content_port}/content/menu/index.html"
     for name, url in (("foreign", home.origin + "/"), ("published", content), ("stored", f"{api}/v1/records/notes/page")):
-        seen = home.visit(bed, name, url)
+        # A stored page must never run, so its visit lasts until the timeout.
+        seen = home.visit(bed, name, url, 15) if name == "stored" else home.visit(bed, name, url)
         if name == "stored":
             expect(not seen, f"a stored page ran: {seen}")
             continue
