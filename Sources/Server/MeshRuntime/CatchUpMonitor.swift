@@ -17,11 +17,12 @@ package protocol CatchUpMarker: Sendable {
 
 /// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
 ///
-/// Until then, a key that looks absent may exist at a peer. A marker file keeps this state across
-/// restarts. A scope of tokens, revocations or policies is *unconfirmed* while it may lack records.
-///
-/// The database may also lack decrements, and so overstate this server's *rights*: the amount that
-/// it may subtract from a bounded counter. A `CopyNote` stores whether the rights are safe to use.
+/// It tracks two things, and saves both so that a restart does not end the wait:
+/// - Access data. A scope of tokens, revocations or policies is *unconfirmed* while it may lack
+///   records, because a key that looks absent may exist at a peer. A marker file records this.
+/// - Bounded counters. Missing decrements would overstate this server's *rights*, the amount that
+///   it may subtract. `counterState`, a local value in the database, says whether they are safe to
+///   use.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
@@ -31,7 +32,6 @@ final class CatchUpMonitor: Sendable {
     private let hasConfiguredSeeds: Bool
     private let isPassPending: Atomic<Bool> = Atomic(false)
     private let lastFailure: Mutex<(any Error)?> = Mutex(nil)
-    /// The content of the `CopyNote` on disk.
     private let savedNote: Mutex<[UInt8]?> = Mutex(nil)
     private let saving: Mutex<Void> = Mutex(())
     private let isFinished: Atomic<Bool> = Atomic(false)
@@ -54,7 +54,8 @@ final class CatchUpMonitor: Sendable {
     }
 
     private func start() throws {
-        // The server must start even if a read below fails, so each step sets a provisional state.
+        // The server must start even if a read throws. So assume the worst first, and refine that
+        // state after each successful read.
         scopes.start(isNewOrRestored: true, isEmpty: false)
         isMarked.store(true, ordering: .relaxed)
         let mark: [UInt8]? = try marker.read()
@@ -66,7 +67,7 @@ final class CatchUpMonitor: Sendable {
         scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
     }
 
-    /// Blocks the use of counter rights if the database may lack decrements. An unreadable note
+    /// Blocks the use of counter rights if the database may lack decrements. An unreadable state
     /// counts as absent, so that a read error alone does not block decrements.
     private func withholdRights() throws {
         var stored: [UInt8]?
@@ -113,10 +114,12 @@ final class CatchUpMonitor: Sendable {
 
     private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
         if try isOnlyHolder(of: NamespacePolicy.scope) { return true }
-        // A synced neighbour may be new too, so unconfirmed scopes need a sync with the centre.
+        // Matching a neighbour proves little if its database is new too. So an edge server that
+        // still has unconfirmed scopes must also match the centre.
         return peers.areEnough && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
     }
 
+    /// Ends the wait for the scopes that no peer can store. Nil stands for all counter scopes.
     private func confirmUnsharedScopes() throws {
         for scope in scopes.unconfirmed where try isOnlyHolder(of: scope) { scopes.confirm(scope) }
         let directory: RightsDirectory = store.rights.directory
@@ -128,7 +131,7 @@ final class CatchUpMonitor: Sendable {
         }
     }
 
-    /// Whether no other server can hold a scope. The centre holds those of every site.
+    /// Whether no other server can store a scope. The centre stores those of every site.
     private func isOnlyHolder(of scope: Scope) throws -> Bool {
         guard isCentral else { return false }
         let own = store.identity.certificate.node
@@ -142,7 +145,7 @@ final class CatchUpMonitor: Sendable {
             && store.peers.addresses().isEmpty
     }
 
-    /// A new server's marker stays until its rights are confirmed, so its removal means "ready".
+    /// On a first start the marker also waits for the counters, so that its removal means "ready".
     private var needsMarker: Bool {
         isMarked.load(ordering: .relaxed) && store.rights.directory.isFirstStart
             ? isBehind : scopes.isNewOrRestored
@@ -154,7 +157,7 @@ final class CatchUpMonitor: Sendable {
                 || needsMarker != isMarked.load(ordering: .relaxed))
     }
 
-    /// Brings the marker and the note up to date. This blocks on the disk.
+    /// Brings the marker and the counter state up to date. This blocks on the disk.
     func save() throws {
         guard hasUnsavedState else { return }
         try saving.withLock { _ in
@@ -172,7 +175,7 @@ final class CatchUpMonitor: Sendable {
     }
 }
 
-/// The linked servers that were seen to hold nothing more than this one.
+/// The linked servers that were seen to store nothing more than this one.
 package struct SyncedPeers: Sendable {
     /// True if a server of this site is in sync, or if every linked server is.
     package let areEnough: Bool

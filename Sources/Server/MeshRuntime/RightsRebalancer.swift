@@ -76,12 +76,13 @@ final class RightsRebalancer: Sendable {
         }
     }
 
-    /// Queues the due sites' scans first, so that a new site does not wait for a scan of all sites.
+    /// Pushes the due sites' scans onto the stack, so that a new site does not wait for others.
     private func planScans(now: Instant) throws {
         let due: [String: Instant] = state.withLock { $0.due.filter { $0.value <= now } }
         if due.isEmpty { return }
         let counters = try store.policies.all().filter { $0.policy.merge == .counter }
         let namespaces: Set<String> = Set(counters.map(\.namespace))
+        // The digest index is read only to list the scopes that these sites have.
         let stored: [Scope] =
             namespaces.isEmpty
             ? [] : try store.readDigests { try $0.scopes(ofSites: Set(due.keys)) }
@@ -98,6 +99,8 @@ final class RightsRebalancer: Sendable {
 
     private func scanPage(now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
+        // Pause while this server cannot write or is unsure of its rights: another may be using
+        // them, or the last decrements of a removed neighbour may be missing.
         guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
             !directory.isAwaitingLastSales, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }

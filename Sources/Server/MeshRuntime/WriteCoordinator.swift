@@ -28,7 +28,7 @@ package final class WriteCoordinator: Sendable {
     private let acknowledgements = Mutex(PendingReplies<AckTracker.Status>())
     private let rightsSearches = Mutex(PendingReplies<Bool>())
     private let fenceRounds = Mutex(PendingReplies<Bool>())
-    /// For each idempotency key, the number of attempts that will go to the store again.
+    /// For each idempotency key, how many attempts are waiting for rights and will then be retried.
     private let waitingAttempts = Mutex<[String: Int]>([:])
 
     init(writer: StoreWriter, scheduler: any RuntimeScheduler) {
@@ -90,6 +90,7 @@ package final class WriteCoordinator: Sendable {
         maySeek: Bool, reply: @escaping Reply
     ) {
         guard case .failure(let error) = result else { return reply(result) }
+        // `.floor` means that a decrement exceeds this server's rights.
         guard case .floor(let shortage) = error, !shortage.isSoldOut, maySeek,
             scheduler.now < deadline
         else { return refuse(request, with: error, deadline: deadline, reply: reply) }
@@ -117,7 +118,8 @@ package final class WriteCoordinator: Sendable {
         _ request: WriteRequest, with error: StoreError, deadline: Instant, reply: @escaping Reply
     ) {
         guard let key = request.idempotency?.name else { return reply(.failure(error)) }
-        // While this server may lack some of the counter's records, a shortage is not certain.
+        // The shortage is uncertain while this server is catching up on the counter's records. It
+        // may also be about to inherit rights, once a removed neighbour's last decrements arrive.
         if case .floor(let shortage) = error.cause,
             store.rights.directory.isCatchingUp(on: shortage.lacking.scope)
                 || (store.rights.directory.isAwaitingLastSales && !shortage.isSoldOut)

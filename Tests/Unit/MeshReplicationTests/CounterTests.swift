@@ -7,7 +7,7 @@ import Testing
 
 /// A cell is a record of what one server has added to a counter, and the counter is the sum of all
 /// cells. Each cell lists the IDs of its 64 latest increments, so that a retry which two servers
-/// applied counts once.
+/// applied counts once. An older ID stays listed (*pinned*) if another cell lists it too.
 ///
 /// A cell has an entry for each writer generation: a period in which the server appends to one log.
 /// In a fork, two copies of a server write in the same generation. The losing copy's cell is then
@@ -135,10 +135,11 @@ import Testing
         #expect(value([next]) == 80 + 1000 + 1 + 200)
     }
 
-    @Test func `keep a real duplicate listed when a hostile node claims very many`() {
+    @Test func `keep a real duplicate listed when a hostile node fakes many others`() {
         var (one, other, hostile) = (Server(1), Server(2), Server(3))
         one.add(7, 5)
         other.add(7, 5)
+        // The hostile node copies every ID of `one`, so that each looks like a duplicate to pin.
         for id in 100..<500 {
             var entry = CounterCell.Entry(generation: hostile.generation)
             entry.recent = one.cell?.entries.last?.recent ?? []
@@ -150,7 +151,7 @@ import Testing
         #expect(value([one, other]) == 5 + 400)
     }
 
-    @Test func `ignore another generation's claims about the current one`() throws {
+    @Test func `ignore an entry for the current generation that another one wrote`() throws {
         var one = Server(1)
         for id in 0..<5 { one.add(UInt64(id), 10) }
         var (forged, own) = (
@@ -165,11 +166,12 @@ import Testing
         #expect(try CounterCell(decoding: cell.encoded) == cell)
     }
 
-    @Test func `of a lost generation and its successor coexist until they are joined`()
+    @Test func `count the increments from before and after a restore, and merge on the next write`()
         throws
     {
         var lost = Server(1)
         for id in 0..<5 { lost.add(UInt64(id), 10) }
+        // `next` is the same server, restored from a backup that was taken at this point.
         var next = lost
         next.generation = WriterGeneration(99)
         for id in 5..<9 { lost.add(UInt64(id), 10) }
@@ -204,7 +206,7 @@ import Testing
         #expect(CounterSum(live.map { ($0.author.node, $0.cell) }).value == -1500)
     }
 
-    @Test func `of both branches of a fork count, and neither supersedes the other`() throws {
+    @Test func `count both branches of a fork, of which neither supersedes the other`() throws {
         var one = Server(1)
         for id in 0..<5 { one.add(UInt64(id), 10) }
         var other = one
@@ -232,7 +234,7 @@ import Testing
         #expect(theirs.rewritten(beside: [theirs], in: WriterGeneration(500)) == nil)
     }
 
-    @Test func `with equal content are ordered by log position, within one node only`() {
+    @Test func `supersede an equal cell only if the same node wrote it earlier`() {
         var one = Server(1)
         one.add(1, 1)
         let dots = [1, 2].map {
@@ -251,7 +253,7 @@ import Testing
         #expect(!otherNode.supersedes(versions[0], generations: ScopeGenerations()))
     }
 
-    @Test func `with the greatest possible totals do not overflow`() throws {
+    @Test func `do not overflow with the greatest possible totals`() throws {
         let limit = CounterSpecification.amountMax
         let cells = (0..<9).map { number in
             let entries = (0..<CounterSpecification.generationsMax).map { generation in

@@ -5,9 +5,13 @@ import MeshReplication
 import MeshTesting
 import Testing
 
-/// A *share* is a server's rights to decrement bounded counters. When its *owner* stops, it lends
-/// the share to a neighbour, which becomes the *holder*. An operator can *release* the rights of an
-/// unreachable server, which then pass to the *heir*: the site's earliest enrolled server, `a`.
+/// A server's *rights* are the amount that it may subtract from a bounded counter. When it stops,
+/// it lends them to a neighbour, in two records:
+/// - `RightsCustody(of: b, serial: 1, from: b, to: a)`: `b` offers its rights to `a`.
+/// - `RightsCustody(of: b, serial: 2, from: a, to: a)`: `a` accepts, by naming itself twice.
+///
+/// An operator can *release* the rights of an unreachable server. They then pass to the *heir*, the
+/// site's earliest enrolled server, which is `a` here.
 @Suite struct `The handover of a stopping server's counter rights` {
     private typealias Peer = RightsHandover.Peer
 
@@ -27,6 +31,10 @@ import Testing
         return directory
     }
 
+    /// A linked neighbour whose records have all arrived. A plain `Peer()` is one that still lags.
+    ///
+    /// - Parameter willing: Whether it agrees to borrow rights; nil if it never responds, like a
+    ///   server of an old version.
     private func peer(willing: Bool? = true, stopping: Bool = false) -> Peer {
         var peer = Peer()
         peer.isWilling = willing
@@ -35,8 +43,8 @@ import Testing
         return peer
     }
 
-    /// Returns how much `node` may subtract. The shares of `a`, `b` and `c` are 1, 10 and 100, so
-    /// in the sum over all servers, each decimal digit counts the servers that can use one share.
+    /// Returns how much `node` may subtract from a counter to which `a` added 1, `b` 10 and `c`
+    /// 100. The digits thus show whose rights it can use: 101 means those of `c` and `a`.
     private func spendable(at node: NodeID, _ directory: RightsDirectory) -> Int64 {
         let cells: [(node: NodeID, cell: CounterCell)] = zip([a, b, c], [Int64(1), 10, 100]).map {
             let addition = Increment(id: UInt64($1), amount: $1)
@@ -49,7 +57,7 @@ import Testing
         return CounterRights(cells, succession: directory.succession(in: scope)).of(node)
     }
 
-    @Test func `never lets two servers use one share, and returns each to its owner`() throws {
+    @Test func `never lets two servers use the same rights, and returns them in the end`() throws {
         let nodes: [NodeID] = [a, b, c]
         var greatest: Int64 = 0
         for seed in UInt64(0)..<20 {
@@ -73,26 +81,28 @@ import Testing
                     stoppingFor: !isCalm && .random(using: &random) ? .seconds(1) : nil)
                 known[index] += rules.moves.map(\.next)
                 amounts = zip(nodes, known).map { spendable(at: $0, directory(at: $0, $1)) }
+                // If two servers could use the same rights, the sum would have a 2, as in 121.
                 let digits = String(amounts.reduce(0, +))
                 try #require(digits.allSatisfy { $0 <= "1" }, "seed \(seed), step \(step)")
                 greatest = max(greatest, amounts[index])
             }
             #expect(amounts == [1, 10, 100], "seed \(seed)")
         }
-        // At some point a server held a borrowed share, so the test did exercise lending.
+        // At some point a server had borrowed rights, so the test did exercise lending.
         #expect(greatest > 100)
     }
 
-    @Test func `needs a willing neighbour that keeps running, and none of an older version`() {
+    @Test func `happens only if all neighbours respond and a running one is willing`() {
         func stop(_ peers: [NodeID: Peer], after seconds: Int) -> RightsHandover {
             RightsHandover(directory(at: c), peers: peers, stoppingFor: .seconds(seconds))
         }
-        // A stopping server lends its share after 1 second, and gives up after 5.
+        // A stopping server lends its rights after 1 second, and gives up after 5.
         #expect(stop([a: peer(), b: peer()], after: 0).moves.isEmpty)
         #expect(stop([a: peer(), b: peer()], after: 1).moves.map(\.next.holder) == [a])
         #expect(!stop([a: peer()], after: 4).isFinished)
         #expect(stop([a: peer()], after: 5).isFinished)
         #expect(stop([:], after: 0).isFinished)
+        // It keeps them if the neighbour stops too or declines, or if any neighbour never responds.
         let unfit: [[NodeID: Peer]] = [
             [a: peer(stopping: true)], [a: peer(willing: false)],
             [a: peer(), b: peer(willing: nil)],
@@ -103,7 +113,7 @@ import Testing
         }
     }
 
-    @Test func `stops the lender from using its share before the transfer is stored`() {
+    @Test func `stops the lender from using its rights before the offer is stored`() {
         var giver: RightsDirectory = directory(at: b)
         giver.apply(.surrendered(giver.custody(of: b)))
         #expect(spendable(at: b, giver) == 0)
@@ -120,29 +130,32 @@ import Testing
                 rules.moves.contains { $0.isAllowed(at: [scope: [b: sum]], members: [a, b]) }
             }
         }
-        // `b` had written 7 records when it offered its share. While `b` is linked, `a` must have
-        // caught up and hold at least 7. Without a link, it must hold exactly 7.
+        // `b` had written 7 records when it made the offer. While `b` is linked, `a` must have
+        // caught up and store at least 7. Without a link, it must store exactly 7.
         #expect(accepted(with: [b: peer()]) == [7, 8])
         #expect(accepted(with: [b: Peer()]) == [])
         #expect(accepted(with: [:]) == [7])
     }
 
-    @Test func `passes a lent share to the heir if its holder is released, not its owner`() {
-        // `b` has borrowed the share of `c`, and both are unreachable. Releasing `c` has no effect.
+    @Test func `passes lent rights to the heir only when the borrower is released`() {
+        // `b` has borrowed the rights of `c`, and both are unreachable. All unusable rights thus
+        // depend on `b`, and releasing `c` has no effect.
         let share = ShareCustody(of: c, serial: 2, from: b, to: b)
         var heir: RightsDirectory = directory(at: a, [share], unreachable: [b, c])
         #expect(Set(heir.blockers.values) == [CounterCell.Transfer.shortID(of: b)])
         heir.apply(.released([c]))
         #expect(spendable(at: a, heir) == 1)
-        // Releasing `b` passes its own share to `a` at once. The borrowed share follows only after
-        // `a` has caught up with its peers and has the last decrements of all former members.
+        // Releasing `b` passes its own rights to `a` at once. The borrowed ones do not follow while
+        // `a` lags behind a peer.
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
         #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)
+        // Nor do they follow while the last decrements of a removed server may be missing.
         let former: NodeID = TestMesh.bytes(4, 4)
         heir.apply(.inherited([]))
         heir.apply(.site("s1", heir.members + [.init(former, .former)]))
         #expect(RightsHandover(heir, peers: [:], stoppingFor: nil).moves.isEmpty)
+        // Once those have arrived, `a` takes over.
         heir.apply(.inherited([former]))
         let moves: [ShareMove] = RightsHandover(heir, peers: [:], stoppingFor: nil).moves
         heir.apply(.custody(ShareCustody.latest(of: [share] + moves.map(\.next))))

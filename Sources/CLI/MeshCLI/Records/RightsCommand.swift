@@ -5,7 +5,9 @@ import MeshAPI
 import MeshClient
 
 /// Manages rights: the amount that each server may subtract from a bounded counter, even offline.
-/// In the messages, to "sell with a floor" is to subtract without taking the counter below zero.
+///
+/// The messages speak of stock: a "sale" is a decrement, and one "with a floor" must not take the
+/// counter below zero. A server that has missed decrements could subtract the same units again.
 struct RightsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rights",
@@ -53,6 +55,7 @@ struct RightsCommand: AsyncParsableCommand {
             }
         }
 
+        /// Prints advice. A server's `holder` is the neighbour to which it has lent its rights.
         private func explain(_ view: SiteRightsView) {
             if let server = view.catchingUp {
                 Console.report(
@@ -111,6 +114,8 @@ struct RightsCommand: AsyncParsableCommand {
         }
     }
 
+    /// Overrides the wait for missed decrements. A server waits after a restore, and before it
+    /// takes over ("succeeds to") the rights of a removed server.
     struct Resume: AsyncParsableCommand {
         private static let risk: String = """
             Whatever was sold after this server's backup or copy was made, or by a server that it \
@@ -148,6 +153,7 @@ struct RightsCommand: AsyncParsableCommand {
         }
     }
 
+    /// Passes ("hands over") a dead server's rights to the `heir`, the site's oldest other server.
     struct Release: AsyncParsableCommand {
         private static let condition: String = """
             This is safe only if the server is switched off, its sales had reached the other \

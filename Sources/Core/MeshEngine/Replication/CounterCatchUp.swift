@@ -6,31 +6,31 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decides when a new or restored server has received all *sales* (decrements) of bounded counters.
+/// Decides when a new or restored server has received all decrements of bounded counters.
 ///
 /// Such a counter stays at or above zero because each server subtracts only from its own allowance,
-/// its *rights*. A server that lacks earlier sales overestimates its rights and those that it
-/// *inherits* (takes over) from the site's former servers, so it must not use them yet.
+/// its *rights*. A server that has missed decrements overestimates its rights, so it must not use
+/// them yet. The same applies to rights that it takes over from a former server of its site.
 ///
-/// Any peer may have the only copy of a sale, so each must *confirm* a scope: anti-entropy must
-/// show that none of the peer's records is missing locally. These results are the *evidence*. A
-/// server without a link to the centre relies on a neighbour, which reports what the centre has
-/// confirmed to it. This type plays both roles. A nil scope stands for all scopes. The article
-/// `CounterFormat` has the rules.
+/// Any peer may have the only copy of a decrement, so each must *confirm* a scope: anti-entropy
+/// must show that none of the peer's records is missing locally. A server without a link to the
+/// centre relies on a neighbour to relay the centre's confirmations. This type plays both roles.
+///
+/// Throughout, a nil scope stands for all scopes. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
     /// Extra anti-entropy rounds are requested for only this long, as the wait can last for days.
     private static let urgentPeriod: Duration = .seconds(60)
 
-    /// Whether the evidence predates a restore from a snapshot.
+    /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
-    /// The site's former servers. If one is added, the wait restarts to collect its sales too.
+    /// If one is added, the catch-up restarts to collect its decrements too.
     private var predecessors: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstRoundEnds: [LinkID: Instant] = [:]
     private var notifiedAt: [LinkID: Instant] = [:]
-    /// The neighbours that are catching up, with the scopes that were reported to each.
+    /// The neighbours that are catching up, with the confirmations already relayed to each.
     private var reportedScopes: [LinkID: Set<Scope?>] = [:]
     /// The scopes that the centre has confirmed to each neighbour, according to that neighbour.
     private var confirmedByCentre: [LinkID: Set<Scope?>] = [:]
@@ -58,16 +58,19 @@ struct CounterCatchUp {
         case .catchingUp(true):
             reportedScopes[link.id] = []
             if link.isCentral { return }
+            // Only rounds with the centre from now on may be relayed. The empty list acknowledges.
             evidence.forget { membership.member($0)?.isCentral == true }
             out.send(.centreConfirmed([]), to: link.id)
         case .centreConfirmed([]?): confirmedByCentre[link.id] = []
         case .centreConfirmed(let scopes):
-            // A neighbour first responds with an empty list. Any list before that is outdated.
+            // A list that arrives before the neighbour's acknowledgement is outdated.
             if confirmedByCentre[link.id] != nil {
                 confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [nil]
             }
+            // The neighbour may have fetched more from the centre, so it must confirm again.
             evidence.forget { $0 == link.node }
         default:
+            // `.catchingUp(false)`: the neighbour has finished, and may have new records too.
             reportedScopes[link.id] = nil
             if confirmedByCentre[link.id]?.contains(nil) != true {
                 evidence.forget { $0 == link.node }
@@ -76,6 +79,7 @@ struct CounterCatchUp {
         firstRoundEnds = [:]
     }
 
+    /// Requests anti-entropy rounds, relays their results, and publishes the scopes that caught up.
     mutating func tick(
         _ holders: inout RightsHolders, routes: RightsRoutes, replicator: inout Replicator,
         now: Instant, _ out: inout Output
@@ -143,9 +147,9 @@ struct CounterCatchUp {
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
         let own: Certificate = routes.links.own
-        // Unlinked neighbours must confirm too, unless an operator has released their rights. A
-        // newcomer (a first start with no predecessor) skips that, as it has no sales to recover.
-        // So does a large site, whose servers do not all link.
+        // Every linked neighbour must confirm. So must unlinked ones, unless an operator has
+        // declared them switched off. They are not needed if this server has no past decrements to
+        // recover, or in a large site, where not all servers link.
         let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
         let excused: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
@@ -154,6 +158,8 @@ struct CounterCatchUp {
         else { return false }
         let witnesses: [Link] = peers.filter { confirms($0.node) }
         if own.ticket.isCentral {
+            // For each site served here, one of its servers must confirm, or another central server
+            // that serves it. If that one is catching up too, it counts only for online sites.
             return directory.isNewcomer
                 || directory.shops(holding: scope).allSatisfy { site, servers in
                     let isOnline: Bool = servers.contains { $0.state == .alive }
@@ -164,6 +170,9 @@ struct CounterCatchUp {
                         }
                 }
         }
+        // An edge server needs the centre's confirmation, direct or relayed. Unless
+        // `needsUnlinked`, a neighbour that is not catching up suffices instead. So does the
+        // neighbour with the WAN link, if it runs a release that cannot relay.
         return witnesses.contains { link in
             if link.isCentral || (!needsAll && reportedScopes[link.id] == nil) { return true }
             if let scopes = confirmedByCentre[link.id] {

@@ -5,23 +5,23 @@ internal import MeshLink
 internal import MeshReplication
 internal import MeshTrust
 
-/// Drives the handover by which a stopping server lends its share, which is its rights to decrement
-/// bounded counters, to another server of its site.
+/// Drives the handover by which a stopping server lends its rights to decrement bounded counters to
+/// another server of its site.
 ///
-/// `RightsHandover` has the rules. This type gives it the state of the links, and sends the
-/// resulting *moves* (changes of who holds a share) to the store.
+/// The server announces `.stopping`, and each neighbour responds with `.acceptsRights`. From that
+/// and the state of the links, `RightsHandover` decides which offers and acceptances to store.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
-    /// How long after a move extra anti-entropy rounds are requested. The period is limited because
-    /// a share may stay unaccepted for days.
+    /// How long after a change of custody extra anti-entropy rounds are requested. The period is
+    /// limited because an offer may stay unaccepted for days.
     private static let urgentPeriod: Duration = .seconds(10)
 
     private var stoppingSince: Instant?
     private var notified: Set<LinkID> = []
     private var stopping: Set<LinkID> = []
-    /// Whether each neighbour is willing to take this server's share.
+    /// Whether each neighbour is willing to borrow this server's rights.
     private var responses: [LinkID: Bool] = [:]
-    /// Who had each server's share at `changedAt`.
+    /// Who had each server's rights at `changedAt`.
     private var custody: [NodeID: ShareCustody] = [:]
     private var changedAt: Instant = Instant(nanoseconds: 0)
     /// When each link was first idle after `changedAt`. An anti-entropy round proves that the peer
@@ -37,6 +37,7 @@ struct HandoverBroker {
         if !moves.isEmpty { out.emit(.moveShares(moves)) }
     }
 
+    /// Handles `.acceptsRights`, or else `.stopping`, which it answers once per link.
     mutating func receive(_ message: LinkMessage, on link: Link, isAble: Bool, _ out: inout Output)
     {
         guard link.isSameSite else { return out.count(.rightsRefused) }
@@ -102,6 +103,7 @@ struct HandoverBroker {
         peer.isNeighbour = link.isSameSite
         peer.isStopping = stopping.contains(link.id)
         peer.isWilling = responses[link.id]
+        // Under load digests may never be equal, so an idle link serves as a weaker sign of sync.
         peer.isCaughtUp = isIdle && RightsHolders.isInSync(link, replicator: replicator, now: now)
         if let proof = replicator.progress.lastInSync(link.node), let idle = idleAt[link.id] {
             peer.isProvenEqual = proof > idle

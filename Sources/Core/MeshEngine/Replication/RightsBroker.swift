@@ -27,7 +27,7 @@ struct RightsBroker {
     var holders: RightsHolders
     private let requestsMax: Int
     private var search: RightsSearch = RightsSearch()
-    /// The number of each peer's requests that are delayed, or that the store has yet to decide.
+    /// The number of each peer's requests that are delayed, or queued for a store transaction.
     private var openRequests: [LinkID: Int] = [:]
     private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
     /// The writes that wait while this server catches up, or while another may hold its rights.
@@ -80,6 +80,7 @@ struct RightsBroker {
         let due: [RightsSearch.WaitingWrite] = parked.filter { !mustWait($0) || $0.isExpired(now) }
         parked = parked.filter { mustWait($0) && !$0.isExpired(now) }
         for write in due {
+            // Naming any holder makes the write retry, so name this server. Nil ends its search.
             let own = CounterRights.Holder(
                 shortID: CounterCell.Transfer.shortID(of: routes.links.own.node), amount: 0)
             out.emit(.rightsSought(write.number, from: mustWait(write) ? nil : own))
@@ -126,7 +127,7 @@ struct RightsBroker {
         }
     }
 
-    /// A request names a key, so only peers that hold its scope may see it.
+    /// A request names a key, so only peers that replicate its scope may see it.
     private static func send(_ request: RoutedRightsMessage, on links: [Link], _ out: inout Output)
     {
         for link in links where link.peer.replicates(request.message.scope) {
@@ -168,6 +169,7 @@ struct RightsBroker {
         else { return out.count(.rightsOverLimit) }
         routed[id] = (now, link.id)
         routedCounts[link.id, default: 0] += 1
+        // If the requested server is absent, the request goes to the one that now uses its rights.
         let holder: UInt64 = holders.directory.succession(in: scope).holder(of: request.holder)
         if holder == CounterCell.Transfer.shortID(of: own.node) {
             let transfer = RightsRequest(request.message, for: request.receiver, via: link.node)

@@ -9,7 +9,7 @@ internal import MeshTrust
 /// counters, up to date with the membership. Each change is also emitted for the store.
 ///
 /// An operator can *release* the rights of a server that is switched off. The site's earliest
-/// enrolled server, the *heir*, then takes them over by writing records called *claims*.
+/// enrolled server, the *heir*, then uses them. This type ends that once the server is back.
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
@@ -45,6 +45,7 @@ struct RightsHolders {
         publish(.partitions(partitions), &out)
     }
 
+    /// Publishes a site's servers in order of enrolment, which their tickets' serials give.
     private mutating func refresh(
         _ site: String, membership: Membership, names: NameHolders, _ out: inout Output
     ) {
@@ -52,6 +53,7 @@ struct RightsHolders {
         for node in sites[site] ?? [] {
             let server: RightsDirectory.Server
             if node == own.node {
+                // This server has been replaced if another has enrolled under its name.
                 server = .init(
                     node, names.hasName(node) ? .alive : .former, isCentral: own.ticket.isCentral)
             } else if let member = membership.member(node), member.site == site {
@@ -82,7 +84,7 @@ struct RightsHolders {
     mutating func apply(_ update: RightsDirectory.Update) { directory.apply(update) }
 
     /// Lets a server that has started or returned use its rights, once it has its neighbours'
-    /// records and so knows which of its rights the heir has claimed.
+    /// records and so knows how much the heir has taken.
     mutating func tick(
         links: LinkTable, replicator: inout Replicator, now: Instant, _ out: inout Output
     ) {
@@ -90,8 +92,8 @@ struct RightsHolders {
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
-        // End a release once the returned server has all claims: it is in sync with this server,
-        // which is in sync with the heir. The heir may run too old a version to end it itself.
+        // The returned server has the heir's records if both are in sync with this server. Any
+        // neighbour may then end the release, because the heir may run too old a version to do so.
         func hasClaimsOfHeir() -> Bool {
             guard let heir = directory.heir, heir.node != own.node else { return true }
             return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
@@ -118,8 +120,8 @@ struct RightsHolders {
         return now.since(link.since) >= settlingTime && replicator.isSettled(link.id)
     }
 
-    /// A server that dies may have sent its last decrements (*sales*) to only one neighbour. Its
-    /// likely heir fetches them at once, as the next regular sync could come after a release.
+    /// A server that dies may have sent its last decrements to only one neighbour. Its likely heir
+    /// fetches them at once, as an operator might release its rights before the next regular sync.
     private mutating func collectLastSales(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)
             .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)

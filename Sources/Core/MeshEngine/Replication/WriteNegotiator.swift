@@ -6,12 +6,13 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Obtains what a write needs from other servers before it is decided.
+/// Routes events to the protocols that a write may need before it can be applied or refused.
 ///
-/// A write that decrements a bounded counter needs *rights*: the part of the counter's value that
-/// this server may subtract. A final refusal needs *fences*: the neighbours' promises never to
-/// apply a retry of the request. An operator can *release* the rights of a server that is switched
-/// off, and writes then wait for neither its rights nor its fence.
+/// - `rights` asks peers for *rights*: what a server may subtract from a bounded counter.
+/// - `catchUp` keeps a restored server from using its rights until it has all earlier decrements.
+/// - `handover` lends a stopping server's rights to a neighbour.
+/// - `fences` collects the neighbours' promises never to apply a refused request. Without them, a
+///   client could be told that its request failed while another server applies an attempt of it.
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var catchUp: CounterCatchUp = CounterCatchUp()
@@ -33,6 +34,7 @@ struct WriteNegotiator {
         case .transferred(let id): rights.requestDecided(on: id)
         case .fence(let round):
             let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: centres)
+            // Do not wait for a server that an operator has declared to be switched off.
             let awaited: [NodeID] = all.filter { !rights.isReleased($0) }
             fences.begin(round, among: awaited, links: links, &out)
         case .fenceDecided(let id, let number, let isStored):
@@ -93,7 +95,8 @@ struct WriteNegotiator {
 
     mutating func add(_ link: Link, _ out: inout Output) {
         let directory: RightsDirectory = rights.holders.directory
-        // On a database's first link, assume that former servers' last decrements have arrived.
+        // When a neighbour is removed, this server waits for its last decrements. That tracking
+        // begins with a database's first link, and skips the neighbours that were removed before.
         if directory.inherited == nil {
             rights.holders.publish(.inherited(directory.predecessors), &out)
         }

@@ -13,7 +13,7 @@ package struct Cancellation: Hashable, Sendable {
 
     /// The entry in another node's cell that includes the remaining copy of the increment.
     package struct Witness: Hashable, Comparable, Sendable {
-        /// The node, abbreviated as in `CounterCell.Transfer`.
+        /// The node's `CounterCell.Transfer.shortID`.
         let node: UInt64
         package let generation: WriterGeneration
         /// How many increments that generation had applied.
@@ -34,7 +34,6 @@ package struct Cancellation: Hashable, Sendable {
         }
     }
 
-    /// The state that must be present for the cancellation to hold.
     package let witness: Witness
     package let amount: Int64
 
@@ -87,7 +86,7 @@ package struct Cancellation: Hashable, Sendable {
         return list
     }
 
-    /// For each node, the cancelled amount whose witness is in none of the cells.
+    /// For each node, the sum of the cancellations whose kept copy is in none of the cells.
     static func unwitnessed(in cells: [(node: NodeID, cell: CounterCell)]) -> [NodeID: Int128] {
         var lists: [NodeID: Set<Cancellation>] = [:]
         for (node, cell) in cells where !cell.cancellations.isEmpty {

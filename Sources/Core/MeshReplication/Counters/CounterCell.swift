@@ -28,12 +28,14 @@ package struct Increment: Hashable, Sendable {
 
 /// One node's contribution to a replicated counter, whose value is the sum of all cells.
 ///
-/// Only the node itself writes its cell. The cell has an entry per writer generation (a "life" in
-/// error messages). Of two states of an entry, the one with more increments is newer. The cell also
-/// lists the IDs of recent increments, so that a retry that two nodes applied counts once. *Rights*
-/// are the amount that a node may subtract from a bounded counter. See the article `CounterFormat`.
+/// Only the node itself writes its cell. The cell has an entry for each of the node's writer
+/// generations, which begin, for example, at a restart. It also lists the IDs of recent increments,
+/// so that a retry counts once even if two nodes applied it.
+///
+/// A generation *forks* if two copies of a machine write in it, as after a restore from a memory
+/// snapshot. The article `CounterFormat` has the layout.
 package struct CounterCell: Hashable, Sendable {
-    /// Rights to decrement (see `CounterRights`) that a generation has given to another node.
+    /// Gives another node part of this node's *rights*, the amount that it may subtract.
     package struct Transfer: Hashable, Sendable {
         package static let bytesMax: Int = 16
 
@@ -62,7 +64,7 @@ package struct CounterCell: Hashable, Sendable {
         package var total: Int64
         /// The latest increments, oldest first.
         package var recent: [Increment]
-        /// Older increments that stay listed because another cell lists them too.
+        /// Older increments, kept because another cell lists them too (`shared` in the format).
         package var shared: [Increment]
         /// Sorted by receiver.
         package var transfers: [Transfer]
@@ -76,9 +78,9 @@ package struct CounterCell: Hashable, Sendable {
     /// One entry per generation. The last belongs to the generation that wrote the cell.
     package var entries: [Entry]
 
-    /// The duplicate increments that the node has cancelled, oldest first. Stored in an extension.
+    /// The duplicate increments that the node has undone, oldest first.
     package internal(set) var cancellations: [Cancellation] = []
-    /// The rights that the node has taken over from other servers. Stored in an extension.
+    /// The rights that the node has taken over from absent servers.
     var claims: [RightsClaim] = []
 
     package init(_ entries: [Entry]) { self.entries = entries }
@@ -91,6 +93,7 @@ package struct CounterCell: Hashable, Sendable {
         claims = RightsClaim.list(in: record.extensions)
     }
 
+    /// Puts the entries in a record's body, and cancellations and claims in its extension fields.
     package func record(_ key: RecordKey, stamp: HybridTime, adding field: Extensions.Field? = nil)
         -> Record
     {
@@ -104,7 +107,6 @@ package struct CounterCell: Hashable, Sendable {
     /// Whether peers accept the cell. One that they refuse blocks its author's log.
     package var isValid: Bool { (try? CounterCell(decoding: encoded))?.entries == entries }
 
-    /// The bytes of the record's body.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: entries.reduce(32) { $0 + 16 + $1.recent.count * 10 })
         writer.count(entries.count)
@@ -128,6 +130,7 @@ package struct CounterCell: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Decodes a record's body. In the errors, a "life" is a generation and "nothing" is zero.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let count = try reader.count("lives", limit: CounterSpecification.generationsMax)
@@ -141,7 +144,7 @@ package struct CounterCell: Hashable, Sendable {
                 throw .invalid("a life twice")
             }
             entry.count = try reader.varint()
-            // Only a generation that rewrites a cell after a fork can have no increments.
+            // Only the last entry may be empty: `rewritten` appends such an entry after a fork.
             let countMin: UInt64 = entries.count + 1 == count && count > 1 ? 0 : 1
             guard (countMin...Dot.sequenceMax).contains(entry.count) else {
                 throw .invalid("increments")
@@ -210,7 +213,7 @@ package struct CounterCell: Hashable, Sendable {
         if entries.starts(with: other.entries, by: { $0.generation == $1.generation }) {
             return zip(entries, other.entries).allSatisfy { $1.count == 0 || $0.includes($1) }
         }
-        // A fast path for the usual negative case, a full cell of earlier generations.
+        // A fast path: usually the other cell has only old generations that this one lacks.
         if let last = other.entries.last, last.count > 0,
             !entries.contains(where: { $0.generation == last.generation })
         {
@@ -255,23 +258,21 @@ package struct CounterCell: Hashable, Sendable {
 }
 
 extension CounterCell.Entry {
-    /// Whether this state includes every increment of another state of the same generation.
+    /// Whether this entry includes every increment of another version of the same entry.
     func includes(_ other: Self) -> Bool { count >= other.count && other.subtracting(self) == nil }
 
     package var listed: [Increment] { recent + shared }
 
-    /// The increments of this state that another state of the same generation lacks, or nil if
-    /// none.
+    /// The increments that another version of the same entry lacks, or nil if it lacks none.
     ///
-    /// Normally one state is a prefix of the other. A machine that was restored from a memory
-    /// snapshot, or that runs twice, gives the same numbers to different increments. Their IDs
-    /// reveal that as far back as both states list them. Older increments are assumed to be common
-    /// to both.
+    /// Normally one version is a prefix of the other. After a fork, they give the same numbers to
+    /// different increments. The IDs reveal that as far back as both versions list them. Older
+    /// increments are assumed to be common to both.
     package func subtracting(_ other: Self) -> Self? {
         var rest = Self(generation: generation)
         let unlisted = count - UInt64(recent.count)
         if unlisted >= other.count {
-            // The lists do not overlap, so assume that the other state is a prefix of this one.
+            // The lists do not overlap, so assume that the other version is a prefix of this one.
             guard count > other.count else { return nil }
             rest.count = count - other.count
             (rest.total, rest.recent) = (total &- other.total, recent)
@@ -280,7 +281,7 @@ extension CounterCell.Entry {
         let otherUnlisted = other.count - UInt64(other.recent.count)
         for (number, increment) in zip((unlisted + 1)..., recent) where number > otherUnlisted {
             // Bounded: `number` exceeds `otherUnlisted`, so the index is not negative.
-            // Both states have the same increment at that number, unless they have forked.
+            // Both versions have the same increment at that number, unless they have forked.
             if number <= other.count, other.recent[Int(number - otherUnlisted - 1)] == increment {
                 continue
             }

@@ -4,9 +4,12 @@ package import MeshCore
 
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
 ///
-/// A cell has an entry per writer generation. An entry *lists* increments by ID, so that a retry
-/// that two nodes applied counts once: `recent` has the latest increments, and `shared` has older
-/// ones that are listed elsewhere too. *Rights* are the amount that a node may subtract.
+/// A cell has an entry for each writer generation of its node. A client's retry can make two nodes
+/// apply one increment, so entries *list* increments by ID, and readers count each ID once.
+/// `recent` has the latest increments, and `pinned` keeps older ones that are listed elsewhere too.
+///
+/// Updates also carry along the cell's `cancellations` (duplicates that the node has undone) and
+/// `claims` (allowances to subtract that it has taken over from absent nodes).
 extension CounterCell {
     package struct Authored: Sendable {
         package let author: Author
@@ -19,17 +22,15 @@ extension CounterCell {
 
     /// Returns the cell that a node writes to apply one more increment.
     ///
-    /// The node's live cells are merged into the new cell. A cell stays separate only if it comes
-    /// from a fork, has a state of the current generation that another generation wrote, or would
-    /// make the new cell exceed its limits.
+    /// A node can have several live cells, for example after a restore from a backup. As many as
+    /// possible are merged into the new cell, which then supersedes them.
     ///
     /// - Parameters:
-    ///   - receiver: Rights to give to another node. The increment's amount is then zero.
-    ///   - author: The node and its current writer generation.
-    ///   - cells: All live cells of the counter.
-    ///   - isComplete: False if newer cells, or those of other nodes, may be missing. Cells of
-    ///     earlier generations then stay separate: joining them would sign an outdated state again,
-    ///     and could unlist an increment that a missing cell lists too.
+    ///   - transfer: Passes part of the amount that this node may subtract to another node. The
+    ///     increment's amount is then zero.
+    ///   - hasAllCells: False if the database may lack cells. Those of earlier generations are then
+    ///     not merged: they may be outdated, and trimming their lists could drop the ID of a
+    ///     duplicate whose other copy is in a missing cell.
     package static func incremented(
         by increment: Increment, for receiver: Transfer? = nil, of author: Author,
         beside cells: [Authored], isComplete: Bool = true
@@ -47,6 +48,8 @@ extension CounterCell {
             }
             let both = joined.joining(candidate, keeping: author.generation)
             let generations = both.entries.count { $0.generation != author.generation }
+            // Merge only if the result is within the size limits and includes both inputs. It may
+            // not after a fork, in which two clones of a machine wrote in the same generation.
             if generations < CounterTuning.generationsMax, both.isWithinTransferLimit,
                 both.includes(joined),
                 both.includes(candidate.cell),
@@ -58,6 +61,7 @@ extension CounterCell {
                 separate.append(candidate)
             }
         }
+        // Apply the increment to the current generation's entry, which must come last.
         var entry = Entry(generation: author.generation)
         if let index = joined.entries.firstIndex(where: { $0.generation == author.generation }) {
             entry = joined.entries.remove(at: index)
@@ -87,8 +91,8 @@ extension CounterCell {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
-    /// Merges two cells by taking the later state of each generation. For the current `generation`,
-    /// a state counts only if that generation wrote it.
+    /// Merges two cells by taking the newer entry of each generation. Only the current generation
+    /// knows its own entry, so a version of it in another generation's cell is ignored.
     private func joining(_ other: Authored, keeping generation: WriterGeneration) -> CounterCell {
         var all = self
         all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
@@ -102,7 +106,7 @@ extension CounterCell {
         for entry in other.cell.entries where entry.count > 0 {
             if entry.generation == generation, other.author.generation != generation { continue }
             guard let index = indices[entry.generation] else {
-                // Earlier generations go first, in their order, because `trim` starts at the front.
+                // Earlier generations go first, in order, because `trimLists` starts at the front.
                 all.entries.insert(entry, at: inserted)
                 inserted += 1
                 continue
@@ -112,6 +116,7 @@ extension CounterCell {
             if (earlier.count, earlier.recent.count) > (later.count, later.recent.count) {
                 swap(&later, &earlier)
             }
+            // Keep the pins of both, but never list more increments than the entry has applied.
             let listed = Set(later.listed)
             let capacity = later.count - min(later.count, UInt64(later.listed.count))
             later.shared += earlier.shared.filter { !listed.contains($0) }
@@ -122,7 +127,7 @@ extension CounterCell {
     }
 
     /// Shortens the recent lists to their limit. An increment that is also listed elsewhere moves
-    /// to `shared`, because it would otherwise count twice.
+    /// to `pinned`, because it would otherwise count twice.
     private mutating func trim(beside others: [Authored]) {
         var excess = entries.reduce(0) { $0 + $1.recent.count } - CounterSpecification.recentMax
         for index in entries.indices {
@@ -137,8 +142,8 @@ extension CounterCell {
         dropShared(beside: others)
     }
 
-    /// Stops listing some increments. The recent list must stay contiguous, so it loses the
-    /// increments before them too; those that another cell lists become shared.
+    /// Removes increments from the lists. The recent list must stay contiguous, so it loses the
+    /// increments before them too; those that are listed elsewhere are pinned.
     mutating func unlist(_ increments: Set<Increment>, beside others: [Authored]) {
         for index in entries.indices {
             if let last = entries[index].recent.lastIndex(where: increments.contains) {
@@ -153,7 +158,8 @@ extension CounterCell {
         dropShared(beside: others)
     }
 
-    /// The index of another cell that lists an increment, or -1 for another entry of this cell.
+    /// Finds where else an increment is listed. Returns an index into `others`, -1 for another
+    /// entry of this cell, or nil for nowhere.
     private func listingCell(
         of increment: Increment, besides index: Int, _ others: [Authored]
     ) -> Int? {
@@ -166,8 +172,8 @@ extension CounterCell {
         return isOwn ? -1 : nil
     }
 
-    /// Shortens the shared lists to their limit. It evicts from the cell with the most shared
-    /// increments first, so that a hostile node cannot crowd out those of other nodes.
+    /// Shortens the pinned lists to their limit. It groups the pins by the other cell that lists
+    /// them and evicts from the largest group, so a hostile node cannot crowd out the other pins.
     private mutating func dropShared(beside others: [Authored]) {
         let count = entries.reduce(0) { $0 + $1.shared.count }
         guard count > CounterSpecification.sharedMax else { return }
@@ -179,7 +185,7 @@ extension CounterCell {
             }
         }
         for _ in CounterSpecification.sharedMax..<count {
-            // Increments that no other cell lists any more go first.
+            // The group `.max` has the pins that are listed nowhere else any more. They go first.
             let groups = Dictionary(grouping: listings.indices) { listings[$0].cell }
             let largest = groups.max { item, other in
                 (item.key == .max ? 1 : 0, item.value.count, item.key)
@@ -191,10 +197,8 @@ extension CounterCell {
         }
     }
 
-    /// Rewrites a cell that lost a fork, in a new generation.
-    ///
-    /// - Parameter winners: The live cells of the same node.
-    /// - Returns: Nil if they already include all its increments.
+    /// Copies a cell from the discarded branch of a fork into a new generation, so that its
+    /// increments still count. Returns nil if the node's `liveCells` already include them all.
     package func rewritten(beside winners: [CounterCell], in generation: WriterGeneration)
         -> CounterCell?
     {
@@ -228,7 +232,7 @@ extension CounterCell.Entry {
 }
 
 extension CounterCell.Authored {
-    /// The sort key of a node's cells. The greatest is joined first.
+    /// The sort key of a node's cells. The greatest is merged first.
     fileprivate func joinOrder(for author: Author) -> (Int, UInt64, Int) {
         (
             self.author.generation == author.generation ? 1 : 0,

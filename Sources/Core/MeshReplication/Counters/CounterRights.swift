@@ -10,8 +10,8 @@ package import MeshCore
 /// et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants",
 /// 2015).
 ///
-/// A *cell* is the record of one server's increments and transfers. A *successor* takes over the
-/// rights of a server that is gone for good, and an *heir* those of a temporarily absent server.
+/// The rights are computed from the counter's *cells*, the records in which each server totals its
+/// increments and transfers. Dictionaries are keyed by `CounterCell.Transfer.shortID`.
 package struct CounterRights: Sendable {
     package struct Holder: Hashable, Sendable {
         package let shortID: UInt64
@@ -22,9 +22,8 @@ package struct CounterRights: Sendable {
         }
     }
 
-    /// Says which servers take over the rights of those that are gone, stopped or unreachable.
+    /// Names a permanent successor for each former server, and a stand-in for each absent one.
     private let succession: RightsSuccession
-    /// The balances that the cells show.
     private let recorded: [UInt64: Int128]
     /// The balances after successors have taken over and `chargeDebts` has run.
     private var balances: [UInt64: Int128]
@@ -62,6 +61,7 @@ package struct CounterRights: Sendable {
     ) -> [UInt64: Int128] {
         var amounts: [UInt64: Int128] = [:]
         var seen: Set<Increment> = []
+        // Credit each author with its total. Several cells may have versions of one author's entry.
         for (author, states) in CounterSum.states(cells).sorted(by: { $0.key < $1.key }) {
             var own: Int128 = 0
             for state in states.count == 1 ? states : CounterCell.union(states) {
@@ -77,9 +77,11 @@ package struct CounterRights: Sendable {
             }
             amounts[CounterCell.Transfer.shortID(of: author.node), default: 0] += own
         }
+        // A server that undid a duplicate increment gets it back if the other copy is missing.
         for (node, amount) in Cancellation.unwitnessed(in: cells) {
             amounts[CounterCell.Transfer.shortID(of: node), default: 0] += amount
         }
+        // A claim records that a server has taken over rights from an absent one, the source.
         let heirs = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
         for (heir, written) in heirs {
             for claim in RightsClaim.merged(written.flatMap { $0.cell.claims }) {
@@ -105,7 +107,7 @@ package struct CounterRights: Sendable {
         return shortID == succession.suspended ? 0 : amounts[shortID].map(Self.clamped) ?? 0
     }
 
-    /// The balances after each absent server's rights pass to its heir. They never pass on twice.
+    /// The balances after absent servers' rights pass to their stand-ins. They never pass on twice.
     private var amounts: [UInt64: Int128] {
         var amounts: [UInt64: Int128] = balances
         for released in succession.heirs.keys { amounts[released] = nil }
@@ -115,7 +117,8 @@ package struct CounterRights: Sendable {
         return amounts
     }
 
-    /// The rights that a server has inherited, by previous holder. It must claim them before use.
+    /// The rights that pass to a server from former and absent ones, by previous holder. It records
+    /// them in a `RightsClaim` when it uses them.
     package func inherited(by node: NodeID) -> [Holder] {
         let own: UInt64 = CounterCell.Transfer.shortID(of: node)
         guard own != succession.suspended else { return [] }

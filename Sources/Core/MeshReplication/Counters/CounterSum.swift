@@ -4,15 +4,17 @@ package import MeshCore
 
 /// The value of a counter: the sum of its per-node cells, with duplicate increments counted once.
 ///
-/// A *cell* is a record in which one node totals its increments. It has an entry, or *state*, for
-/// each writer generation (a period in which the node appends to the same log). A state lists its
-/// recent increments, which reveals a retry that another node has also applied.
+/// A *cell* is a record in which one node totals its increments, with an entry for each of its
+/// writer generations. Simply adding all totals could count an increment twice, in two ways:
+/// - A client's retry made two nodes apply it. Entries list the IDs of `recent` increments, and of
+///   older known duplicates (`pinned`), so the second copy can be subtracted.
+/// - A node that was restored or cloned has several cells, with different versions of one entry.
 package struct CounterSum: Sendable {
     /// Clamped to `CounterSpecification.amountMax`, which only hostile servers exceed.
     package let value: Int64
 
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
-        // Start with amounts that nodes cancelled as duplicates, but whose other copy is missing.
+        // A node may undo its copy of a duplicate. Add that back if the other copy is missing.
         // The totals of many generations can overflow 64 bits.
         var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
         if let disjoint = Self.disjointSum(cells.map(\.cell)) {
@@ -54,7 +56,6 @@ package struct CounterSum: Sendable {
         return sum
     }
 
-    /// Groups the cells' entries by node and generation.
     static func states(
         _ cells: [(node: NodeID, cell: CounterCell)]
     ) -> [Author: [CounterCell.Entry]] {
@@ -69,10 +70,10 @@ package struct CounterSum: Sendable {
 }
 
 extension CounterCell {
-    /// Removes the overlap between states of one generation, so that their totals can be added.
-    /// Returns the latest state, then each forked state reduced to the increments not yet counted.
+    /// Removes the overlap between versions of one entry, so that their totals can be added.
+    /// Returns the latest version, then each diverged one reduced to its uncounted increments.
     static func union(_ states: [Entry]) -> [Entry] {
-        // The order depends only on the states, so all servers compute the same value.
+        // The order depends only on the content, so all servers compute the same value.
         let sorted = states.sorted { item, other in
             if item.count != other.count { return item.count > other.count }
             return CounterCell([other]).encoded.lexicographicallyPrecedes(
@@ -83,7 +84,7 @@ extension CounterCell {
         var divergent: Set<Increment> = []
         for state in sorted.dropFirst() {
             guard var extra = state.subtracting(latest) else { continue }
-            // Two states of the same branch of a fork can list the same increment.
+            // Two diverged versions can list the same increment.
             // Bounded: a cell lists at most 64 amounts below 2^53, so their sum is below 2^59.
             for item in extra.recent where !divergent.insert(item).inserted {
                 extra.total -= item.amount

@@ -4,11 +4,14 @@ package import MeshCore
 
 /// Corrects a node's `CounterCell` after a client's retry made two nodes apply the same increment.
 ///
-/// A cell is one node's contribution to a counter. It *lists* the IDs of recent increments, and
-/// readers count an ID only once, however many cells list it. Those lists are bounded, so the node
-/// with the higher ID must undo its copy with a `Cancellation`. The other node keeps its copy.
+/// A cell is one node's contribution to a counter. It *lists* the IDs of its `recent` increments,
+/// and of older known duplicates (`pinned`). Readers count an ID once, however many cells list it.
+///
+/// Suppose that nodes A and B both added 5. The lists are bounded, so the ID will drop out and the
+/// counter will show 10. To prevent that, the node with the higher ID, B, adds -5 and stops listing
+/// the increment. A keeps its copy, and lists it again if necessary so that B notices it.
 package struct DuplicateIncrements: Sendable {
-    /// An increment that this node applied and has not cancelled, and that `rival` applied too.
+    /// An increment that this node applied and has not cancelled, and that `otherNode` applied too.
     package struct Duplicate: Sendable {
         let increment: Increment
         let generation: WriterGeneration
@@ -17,7 +20,7 @@ package struct DuplicateIncrements: Sendable {
 
         /// - Parameters:
         ///   - generation: The writer generation in which this node applied it.
-        ///   - witness: The state of `rival`'s cell that listed the increment.
+        ///   - otherCopy: Identifies the entry of the other node's cell that listed the increment.
         package init(
             _ increment: Increment, in generation: WriterGeneration, rival: NodeID,
             witness: Cancellation.Witness
@@ -27,11 +30,11 @@ package struct DuplicateIncrements: Sendable {
         }
     }
 
-    /// The cells to write, in order. Each must reach the neighbours.
+    /// In order. Each must reach the other servers of the site.
     package private(set) var corrections: [CounterCell] = []
     /// The increments that those cells cancel.
     package private(set) var cancelled: [Increment] = []
-    /// The increments that count twice until the database is complete and they can be cancelled.
+    /// The increments that count twice until missing cells arrive and they can be cancelled.
     package private(set) var deferred: Set<Increment> = []
     /// How many duplicates no valid cell can correct.
     package private(set) var failures = 0
@@ -43,10 +46,10 @@ package struct DuplicateIncrements: Sendable {
     /// Plans the corrections.
     ///
     /// - Parameters:
-    ///   - duplicates: In the order in which they were found. An increment may have several rivals.
-    ///   - author: This node in its current generation.
-    ///   - cells: The live cells of the counter.
-    ///   - isComplete: False if the database may lack newer cells, as after a restore.
+    ///   - duplicates: In the order in which they were found, one for each other node's copy.
+    ///   - cells: The live cells of the counter. A node has several if one filled up, or if they
+    ///     diverged after a restore.
+    ///   - hasAllCells: False if the database may lack newer cells, as after a restore.
     package init(
         _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Authored],
         isComplete: Bool
@@ -57,9 +60,11 @@ package struct DuplicateIncrements: Sendable {
             $0.rival < author.node && seen.insert($0.increment).inserted
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
+        // Put off cancelling while all are recent and count once. It shortens the recent list,
+        // which is needed to tell apart the increments of two clones of this node.
         if lost.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(lost) }
         // A restored database receives duplicates that were corrected long ago, so skip those of
-        // earlier generations. The rival cancels any uncorrected one on seeing this node's cell.
+        // earlier generations. The other node cancels an uncorrected one on seeing this cell.
         let unlisted = won.filter { duplicate in
             (isComplete || duplicate.generation == author.generation)
                 && !own.contains { $0.lists(duplicate.increment) }
@@ -72,7 +77,6 @@ package struct DuplicateIncrements: Sendable {
     private var own: [CounterCell] { cells.filter { $0.author.node == author.node }.map(\.cell) }
 
     /// Whether this node and one with a lower ID both list the increment, so that it counts once.
-    /// Cancelling then waits, because it would shorten the recent list, which fork detection needs.
     private func isDeduplicatedByID(_ increment: Increment) -> Bool {
         own.contains { $0.entries.contains { $0.recent.contains(increment) } }
             && isListedByLowerNode(increment)
@@ -94,9 +98,10 @@ package struct DuplicateIncrements: Sendable {
         .incremented(by: increment, of: author, beside: cells, isComplete: isComplete)
     }
 
+    /// Plans a cell that subtracts the duplicates and no longer lists them.
     private mutating func cancel(_ all: [Duplicate]) {
-        // A `frozen` cell is one that the correction does not replace. It keeps listing its
-        // increments, so they are not cancelled. They count once while the rival lists them too.
+        // A trial write shows which of this node's cells would stay live. Their increments remain
+        // listed, so they cannot be cancelled. They count once while the other node lists them too.
         let next = incremented(by: correction(all, amount: 0))
         let frozen = own.filter { !next.includes($0) }
         for increment in isComplete ? [] : all.map(\.increment)
@@ -118,6 +123,7 @@ package struct DuplicateIncrements: Sendable {
         cell.unlist(
             Set(duplicates.map(\.increment)), beside: cells.filter { $0.author.node != author.node }
         )
+        // Record where the kept copies are, so that readers can undo this if those get lost.
         let groups = Dictionary(grouping: duplicates) {
             Author(node: $0.rival, generation: $0.witness.generation)
         }
@@ -131,7 +137,7 @@ package struct DuplicateIncrements: Sendable {
         if write(cell, for: duplicates) { cancelled = duplicates.map(\.increment) }
     }
 
-    /// Lists the increments in this node's cell again, so that the rivals see and cancel theirs.
+    /// Pins the increments, evicting the oldest pins, so that the other nodes cancel their copies.
     private mutating func announce(_ duplicates: [Duplicate]) {
         var cell = incremented(by: correction(duplicates, amount: 0))
         var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }

@@ -2,11 +2,12 @@
 
 package import MeshCore
 
-/// Records that a server, the heir, has taken over another's rights to decrement a bounded counter,
-/// because that server is gone or an operator has reassigned its rights.
+/// Records that a server has taken over rights from a former or absent server. *Rights* are the
+/// amount that a server may subtract from a bounded counter.
 ///
-/// The claim keeps the rights with the heir even if the previous holder returns. It is stored in an
-/// extension field (`tag`) of the heir's record of the counter. See the article `CounterFormat`.
+/// If B takes over A's 5 units, B's claim moves 5 from A's balance to its own, so A cannot subtract
+/// them again when it returns. Claims are stored in an extension field (`tag`) of B's record of the
+/// counter. See the article `CounterFormat`.
 package struct RightsClaim: Hashable, Sendable {
     package static let tag: UInt8 = 139
     /// The most claims that fit into one extension field.
@@ -14,11 +15,10 @@ package struct RightsClaim: Hashable, Sendable {
     /// The limit when merging the claims of earlier generations. It leaves space for new claims.
     static let joinedMax: Int = 24
 
-    /// The heir's writer generation, which identifies the log in which it made the claim.
+    /// The claimant's writer generation. Each generation keeps its own total for each source.
     let generation: WriterGeneration
-    /// The previous holder, abbreviated as in `CounterCell.Transfer`.
+    /// The previous holder's `CounterCell.Transfer.shortID`.
     let source: UInt64
-    /// The total rights that this generation has taken from `source`.
     let amount: Int64
 
     /// An upper bound of the bytes that `count` more claims add to a record, at 28 bytes each.
@@ -69,10 +69,10 @@ package struct RightsClaim: Hashable, Sendable {
 }
 
 extension CounterCell {
-    /// Records that a generation takes over the rights of other servers.
+    /// Adds a claim for each amount that this cell's server inherits.
     ///
-    /// A claim that would exceed a limit is not recorded. The heir may still subtract those rights,
-    /// but its own recorded balance can then become negative.
+    /// A claim that would exceed a limit is omitted. The server may still subtract that amount, but
+    /// its recorded balance can then become negative.
     package mutating func claim(
         _ inherited: [CounterRights.Holder], in generation: WriterGeneration
     ) {

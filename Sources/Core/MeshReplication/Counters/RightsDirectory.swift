@@ -5,12 +5,15 @@ package import MeshTrust
 
 /// What one server knows about the servers that can hold rights to decrement bounded counters.
 ///
-/// *Rights* are the amount that a server may subtract from a counter on its own, and a *sale* is
-/// such a subtraction. A *share* is all the rights of one server. A *shop* is a non-central site.
+/// A server's *rights* are the amount that it may subtract from a counter on its own. They would be
+/// unusable while it is away, so they pass to another server of its site in three cases:
+/// - It is gone for good. The site's earliest enrolled server succeeds it.
+/// - It is unreachable, and an operator *releases* its rights. The earliest enrolled unreleased
+///   server, the *heir*, uses them until it returns.
+/// - It shuts down and lends them to a neighbour. A `RightsCustody` record tracks the loan.
 ///
-/// If a server is gone, or an operator *releases* its share while it is unreachable, the share
-/// passes to the site's earliest enrolled server, the *heir*. Neither a new server nor a network
-/// partition changes who the heir is, so servers agree without coordination.
+/// Neither a new server nor a network partition changes who enrolled first, so servers agree on
+/// successors and heirs without coordination.
 package struct RightsDirectory: Sendable {
     package struct Server: Hashable, Sendable {
         package enum State: Hashable, Sendable {
@@ -39,26 +42,26 @@ package struct RightsDirectory: Sendable {
     }
 
     package enum Update: Sendable {
-        /// All servers of a site, the one with the oldest ticket first.
+        /// All servers of a site, the earliest enrolled first.
         case site(String, [Server])
         case partitions(PartitionMap)
         /// The servers of this site whose rights an operator has released.
         case released(Set<NodeID>)
         /// Whether this server has yet to hear from its neighbours since it started.
         case starting(Bool)
-        /// This database may lack sales, because it is new, restored, rebuilt or a copy.
+        /// This database may lack decrements, because it is new, restored, rebuilt or a copy.
         case unconfirmed
-        /// The running process was restored from a snapshot, and lacks any sales made since then.
+        /// The running process was restored from a snapshot, and lacks the decrements made since.
         case restored
         /// The database has caught up in these scopes; nil stands for all.
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
         case firstStart
-        /// The last sales of these former neighbours have arrived, so their rights can be used.
+        /// These former neighbours' last decrements have arrived, so their rights can be used.
         case inherited(Set<NodeID>)
-        /// The shares of this site that have ever been handed over, by owner.
+        /// The latest record for each server of this site that has ever lent its rights.
         case custody([NodeID: ShareCustody])
-        /// This server is about to give a share away, and must not use it any more.
+        /// This server is about to hand these rights over, and must not use them any more.
         case surrendered(ShareCustody)
     }
 
@@ -68,18 +71,18 @@ package struct RightsDirectory: Sendable {
     let own: NodeID
     let site: String
     private var sites: [String: [Server]] = [:]
-    /// The sites that have a former central server.
+    /// Each shard of the centre counts as a site, so these are keys of `sites`.
     private var formerCentres: Set<String> = []
     package private(set) var partitions: PartitionMap?
     package private(set) var released: Set<NodeID> = []
     package private(set) var isStarting: Bool = false
-    /// Nil unless the database may lack sales. It then lists the scopes that are complete already.
+    /// The scopes that have caught up so far; nil if no catch-up is in progress.
     package private(set) var confirmedScopes: Set<Scope>?
     package private(set) var isFirstStart: Bool = false
-    /// The former servers of this shop.
+    /// The former servers of this site. Always empty at the centre.
     package private(set) var predecessors: Set<NodeID> = []
-    /// The predecessors whose last sales have arrived. Until a new database, or one written by
-    /// version 0.3.0, first links to a peer, this is nil and none are awaited.
+    /// The former neighbours whose last decrements have arrived. Nil means that tracking has not
+    /// begun, so none is awaited: a new or 0.3.0 database begins it on its first link to a peer.
     package private(set) var inherited: Set<NodeID>?
     package private(set) var custody: [NodeID: ShareCustody] = [:]
     private var surrendered: [NodeID: ShareCustody] = [:]
@@ -119,6 +122,7 @@ package struct RightsDirectory: Sendable {
 
     package var shares: [ShareCustody] { members.map { custody(of: $0.node) } }
 
+    /// Who has a server's rights. Without a record, it has them itself.
     package func custody(of owner: NodeID) -> ShareCustody {
         custody[owner] ?? ShareCustody(of: owner, serial: 0, from: owner, to: owner)
     }
@@ -127,7 +131,7 @@ package struct RightsDirectory: Sendable {
         share.holder == own && share.isAccepted && surrendered[share.owner] != share
     }
 
-    /// The present servers of each shop that may hold a scope, or any scope if that is nil.
+    /// The present servers of each non-central site that may store a scope, or any scope for nil.
     package func shops(holding scope: Scope?) -> [String: [Server]] {
         var concerned: [String: [Server]] = sites
         if case .site(let owner)? = scope?.audience { concerned = [owner: servers(of: owner)] }
@@ -136,13 +140,12 @@ package struct RightsDirectory: Sendable {
     }
 
     package var isCatchingUp: Bool { confirmedScopes != nil }
-    /// The predecessors whose last sales may be missing.
     package var awaited: Set<NodeID> { inherited.map(predecessors.subtracting) ?? [] }
     package var isAwaitingLastSales: Bool { !awaited.isEmpty }
     package var mayLackSales: Bool { isCatchingUp || isAwaitingLastSales }
     package var isNewcomer: Bool { isFirstStart && predecessors.isEmpty }
 
-    /// Whether a scope may lack sales, and so overstate rights. This server then uses none in it.
+    /// Whether a scope may lack decrements, and so overstate rights. This server then uses none.
     package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }
 
     /// Whether this server must neither use nor give rights, since another may have claimed them.
@@ -150,11 +153,12 @@ package struct RightsDirectory: Sendable {
         isStarting || released.contains(own) || !mayUse(custody(of: own))
     }
 
-    /// For each share that nobody can use, the unreachable server that it depends on.
+    /// Maps each server whose rights nobody can use to the unreachable server that is the cause.
     package var blockers: [UInt64: UInt64] {
         var blockers: [UInt64: UInt64] = [:]
         for share in shares {
-            // A released server's rights are out of use while its heir is down, even if it is back.
+            // Both parties to a handover are needed. The heir replaces a former or released one,
+            // even if that is back, because a release cannot end while the heir is down.
             let needed: [Server] = [share.holder, share.giver].compactMap { node in
                 released.contains(node) ? heir : members.first { $0.node == node } ?? heir
             }
@@ -164,7 +168,7 @@ package struct RightsDirectory: Sendable {
         return blockers
     }
 
-    /// The servers whose rights the heir may use. A release lapses when its server is seen again.
+    /// The servers whose rights the heir may use. It stops as soon as it sees one again.
     package var releasedAndUnreachable: [NodeID] {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
@@ -174,6 +178,7 @@ package struct RightsDirectory: Sendable {
         servers(of: site).first { $0.state != .former && !released.contains($0.node) }
     }
 
+    /// Works out who uses the rights of former, released and stopped servers in a scope.
     package func succession(in scope: Scope) -> RightsSuccession {
         var succession = RightsSuccession()
         var concerned: Set<String> = formerCentres.union([site])
@@ -201,8 +206,8 @@ package struct RightsDirectory: Sendable {
         return succession
     }
 
-    /// Assigns each share that a stopping server has lent out to its borrower, even if it was also
-    /// released. A loan does not include a central server's rights to other sites' counters.
+    /// Makes each borrower the stand-in of its lender, even if the lender was also released. A loan
+    /// does not include a central server's rights to other sites' counters.
     private func addCustody(to succession: inout RightsSuccession, in scope: Scope) {
         if case .site(let owner) = scope.audience, owner != site { return }
         for share in shares where !share.isWithOwner {
@@ -216,8 +221,8 @@ package struct RightsDirectory: Sendable {
         servers(of: site).first { $0.state != .former }?.shortID
     }
 
-    /// Spreads a site's rights over its running servers or, if the site is offline, over those that
-    /// were seen last. Shared counters, and those that only the centre writes, are not spread.
+    /// Chooses who gets new rights to a site's counters: its running servers or, if it is offline,
+    /// those seen last. Nobody does if the scope spans sites or only the centre writes it.
     package func spread(in scope: Scope, under policy: NamespacePolicy) -> RightsSpread {
         guard case .site(let owner) = scope.audience, policy.merge == .counter,
             policy.writers == .site || policy.writers == .any

@@ -2,20 +2,20 @@
 
 package import MeshCore
 
-/// Decides which shares this server gives away, accepts or returns now.
+/// Decides which rights this server lends, accepts or returns now.
 ///
-/// A *share* is a server's rights to decrement all bounded counters, and a *sale* is a decrement. A
-/// server that stops lends its share to a neighbour, so that the site can still use those rights.
-/// Each transfer is a `ShareCustody` record with a higher serial number, in which the *giver*
-/// offers the *owner's* share to a new *holder*. A holder is *lost* if it is no longer a member, or
-/// is unreachable and an operator has released its rights. The site's earliest enrolled server, the
-/// *heir*, then takes over the shares that it had borrowed. See the article `CounterFormat`.
+/// A server's *rights* are the amounts that it may subtract from bounded counters. When it stops,
+/// it lends them all to a neighbour, so that the site can still use them.
+///
+/// Each step is a `RightsCustody` record. To lend to B, A writes an *offer* (owner A, giver A,
+/// holder B). Once B has all of A's decrements, it accepts (owner A, giver B, holder B). B returns
+/// the rights or passes them on in the same two steps. See the article `CounterFormat`.
 package struct RightsHandover: Sendable {
     /// A linked server of this site, or a central one.
     package struct Peer: Sendable {
         package var isNeighbour: Bool = true
         package var isStopping: Bool = false
-        /// Whether it would accept a share; nil until it responds. Version 0.3.0 never responds.
+        /// Whether it would borrow rights; nil until it responds. Version 0.3.0 never responds.
         package var isWilling: Bool?
         /// Whether the link is idle after an anti-entropy round.
         package var isCaughtUp: Bool = false
@@ -25,12 +25,12 @@ package struct RightsHandover: Sendable {
         package init() {}
     }
 
-    /// A server stops after this time, whatever has become of its shares.
+    /// A server stops after this time, even if the handover is unfinished.
     package static let timeout: Duration = .seconds(5)
-    /// The delay before lending, so that servers that are stopped together keep their own shares.
+    /// Lets servers that are stopped together notice that, and keep their own rights.
     private static let grace: Duration = .seconds(1)
     private static let responseTimeout: Duration = .seconds(2)
-    /// What an heir adds to the serial, to exceed any that the lost holder wrote but never sent.
+    /// What a takeover adds to the serial, to exceed any that the old holder wrote but never sent.
     private static let takeoverStep: UInt64 = 1 << 16
 
     private let directory: RightsDirectory
@@ -45,10 +45,13 @@ package struct RightsHandover: Sendable {
         self.stoppingFor = stoppingFor
     }
 
+    /// The records to write now; none if an operator has reassigned (`released`) this server's own
+    /// rights.
     package var moves: [ShareMove] {
         if directory.isStarting || directory.released.contains(own) { return [] }
         return directory.shares.compactMap { share in
             guard share.holder == own else {
+                // If a borrower is gone, the site's earliest enrolled server (the heir) takes over.
                 guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own,
                     isCaughtUpWithPeers
                 else { return nil }
@@ -59,22 +62,24 @@ package struct RightsHandover: Sendable {
         }
     }
 
-    /// Rewrites the offers that are not yet accepted, so that they carry this server's final state.
+    /// Writes the open offers again, so that they state the final lengths of this server's logs.
     package var restatements: [ShareMove] { unaccepted.map { ShareMove(previous: $0, next: $0) } }
 
     /// Whether a server that is stopping gains nothing by waiting.
     package var isFinished: Bool {
         guard let stoppingFor else { return false }
         if stoppingFor >= Self.timeout { return true }
-        // Keep waiting while this server holds a borrowed share. If it has just taken over the
-        // site's link to the centre, it needs a moment to connect before it can return the share.
+        // Keep waiting while this server has borrowed rights. If it has just taken over the site's
+        // link to the centre, it needs a moment to connect before it can return them.
         if directory.shares.contains(where: { $0.holder == own && $0.owner != own }) {
             return false
         }
         if peers.isEmpty { return true }
+        // Wait for a linked holder to accept. For an unlinked one, a running peer must have the
+        // offer, so that it can deliver it later.
         let isRelayed: Bool = peers.values.contains { $0.isProvenEqual && !$0.isStopping }
         guard unaccepted.allSatisfy({ peers[$0.holder] == nil && isRelayed }) else { return false }
-        // A share that is on its way back to this server has to be passed on again.
+        // Rights that are on their way back to this server have to be lent again.
         let share: ShareCustody = directory.custody(of: own)
         guard share.holder == own, !directory.released.contains(own) else { return true }
         return volunteer == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
@@ -97,18 +102,21 @@ package struct RightsHandover: Sendable {
         }
     }
 
+    /// Whom to offer rights that this server holds, preferably their owner; nil to keep them.
     private func receiver(of share: ShareCustody) -> NodeID? {
         if let owner = peers[share.owner], !owner.isStopping {
             return owner.isCaughtUp || stoppingFor != nil ? share.owner : nil
         }
         guard let stoppingFor else { return nil }
         if let volunteer { return stoppingFor >= Self.grace ? volunteer : nil }
-        // With no volunteer, return a borrowed share to its stopped owner. The owner may be the
-        // first to start again, and can then fetch the custody record from a peer.
+        // If nobody will borrow them, return borrowed rights to their stopped owner. It may be the
+        // first to start again, and can then fetch the offer from a peer.
         let isDecided: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
         return share.owner != own && isDecided && !peers.isEmpty ? share.owner : nil
     }
 
+    /// Accepts an offer, or returns nil while the giver's decrements may be missing. Equal digests
+    /// prove that none is. Otherwise the store checks the log lengths, unless the giver is gone.
     private func acceptance(of share: ShareCustody) -> ShareMove? {
         var acceptance: ShareMove = move(share, to: own)
         if let giver = peers[share.giver] {
@@ -120,11 +128,12 @@ package struct RightsHandover: Sendable {
         return isCaughtUpWithPeers ? acceptance : nil
     }
 
-    /// Whether this server has caught up with its peers, which may know an absent holder's sales.
+    /// Any peer may have the last decrements of an absent server, so all must be caught up with.
     private var isCaughtUpWithPeers: Bool {
         !directory.isAwaitingLastSales && peers.values.allSatisfy(\.isCaughtUp)
     }
 
+    /// Whether a server is no longer a member, or is unreachable and declared off by an operator.
     private func isLost(_ node: NodeID) -> Bool {
         directory.releasedAndUnreachable.contains(node)
             || directory.servers(of: directory.site)

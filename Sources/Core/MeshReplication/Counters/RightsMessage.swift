@@ -42,12 +42,11 @@ package struct RoutedRightsMessage: Hashable, Sendable {
     /// How many servers may pass a request on.
     package static let hopsMax: UInt8 = 8
 
-    /// The server that is asked, abbreviated as in `CounterCell.Transfer`.
+    /// The `CounterCell.Transfer.shortID` of the server that is asked.
     package let holder: UInt64
     package let receiver: NodeID
     /// Identifies copies of the request that took different paths.
     package let number: UInt64
-    /// How many servers have passed it on.
     package var hops: UInt8 = 0
     package let message: RightsMessage
 

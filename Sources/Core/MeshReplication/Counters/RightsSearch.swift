@@ -46,7 +46,6 @@ package struct RightsSearch: Sendable {
     package enum Distance: Sendable { case near, far }
 
     package enum Effect: Hashable, Sendable {
-        /// Sends a request to a holder.
         case request(UInt64, RightsMessage)
         /// Ends a wait. With a holder, the write is worth trying again.
         case complete(UInt64, from: CounterRights.Holder?)
@@ -73,7 +72,7 @@ package struct RightsSearch: Sendable {
     private static let competitionPeriod: Duration = .seconds(1)
     /// Writes beyond this limit are completed at once, without rights.
     package static let waitingMax: Int = 4096
-    /// The limit of `WaitingWrite.further`. It is lower than a link's limit of open requests.
+    /// The limit of `WaitingWrite.laterNeeds`. It is lower than a link's limit of open requests.
     package static let furtherMax: Int = 48
 
     private var waiting: [Waiting] = []

@@ -26,7 +26,6 @@ package struct RightsSpread: Sendable {
     /// An upper bound of the transfers that one addition makes.
     package var receiverCount: Int { min(Self.serversMax, servers.count { $0 != own }) }
 
-    /// Whether `node` is outside the site whose servers get the rights.
     package func excludes(_ node: NodeID) -> Bool {
         !servers.isEmpty && !servers.contains(CounterCell.Transfer.shortID(of: node))
     }

@@ -23,7 +23,6 @@ package struct RightsSuccession: Hashable, Sendable {
     /// The number of servers whose rights another server uses.
     package var count: Int { successors.count + heirs.count }
 
-    /// The same succession, but without the temporary stand-ins.
     package var withoutHeirs: RightsSuccession {
         var succession: RightsSuccession = self
         succession.heirs = [:]
@@ -32,7 +31,6 @@ package struct RightsSuccession: Hashable, Sendable {
 
     func successor(of shortID: UInt64) -> UInt64 { successors[shortID] ?? shortID }
 
-    /// The server that uses a server's rights now.
     package func holder(of shortID: UInt64) -> UInt64 {
         let present: UInt64 = successor(of: shortID)
         return heirs[present] ?? present

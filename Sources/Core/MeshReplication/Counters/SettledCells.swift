@@ -2,21 +2,22 @@
 
 package import MeshCore
 
-/// Sums the cells (per-node subtotals) of a counter that can no longer change, to save work.
+/// Pre-sums the old cells (per-node subtotals) of a counter, so that a write need not add them up.
 ///
-/// A cell has one entry for each writer generation, a period in which the node appends to the same
-/// logs. It is full at 64 entries, and its node then starts another. A full cell is *settled* if no
-/// other cell mentions its generations or increments. It then adds only constants to the counter's
-/// value and to the rights, which say how much each node may subtract.
+/// A cell gains an entry for each writer generation of its node, for example after a restart. It is
+/// full at 64 entries, and the node then starts another. A full cell's contribution can still
+/// depend on other cells: they may repeat one of its entries, list one of its increment IDs (a
+/// retry), or undo a duplicate of one (`Cancellation`). Without such ties it is constant, or
+/// *settled*.
 package struct SettledCells: Sendable {
     /// The indices of the settled cells among those that were summed.
     package private(set) var indices: [Int] = []
-    /// One cell for each node, which `CounterSum` and `CounterRights` count like its settled cells.
+    /// One synthetic cell per node, which replaces that node's settled cells in any calculation.
     package private(set) var sums: [(node: NodeID, cell: CounterCell)] = []
     private var generations: Set<WriterGeneration> = []
     private var incrementIDs: Set<UInt64> = []
 
-    /// - Parameter writer: The generation that writes here. Its cell can still grow.
+    /// - Parameter currentGeneration: This node's. Its cell can still change, so it never settles.
     package init(among cells: [(node: NodeID, cell: CounterCell)], writer: WriterGeneration) {
         var generationUses: [WriterGeneration: Int] = [writer: 1]
         var idUses: [UInt64: Int] = [:]
@@ -57,7 +58,7 @@ package struct SettledCells: Sendable {
             }
     }
 
-    /// Returns false, and changes nothing, if a sum would exceed what one entry can hold.
+    /// Adds a cell to its node's sum. Returns false, and changes nothing, if that would overflow.
     private mutating func add(_ cell: CounterCell, of node: NodeID) -> Bool {
         let limit: Int64 = CounterSpecification.amountMax
         var sum: CounterCell =

@@ -19,7 +19,7 @@ package enum FloorBreach {
         return latest?.record.extensions[field.tag] != nil
     }
 
-    /// Notes the counter if this node uses a floor and a peer's cell lowered the total below zero.
+    /// Flags the counter if this node uses a floor and a peer's cell lowered the total below zero.
     static func watch(
         _ name: KeyName, before: [HeldVersion], at node: NodeID, in work: inout Workspace
     ) {

@@ -2,11 +2,11 @@
 
 package import MeshCore
 
-/// Decides when a new or restored server may check access against a scope, such as that of tokens.
+/// Decides when a new or restored server may trust its access data, such as API tokens.
 ///
-/// A client takes a denial as final, so the server denies access only once a peer confirms that the
-/// scope is complete. The server delays granting access only if records are known to be missing, or
-/// briefly after a start. `rebuilds` describes what was lost in rebuilding a damaged database.
+/// If records are missing, a valid token looks unknown and a revoked one looks valid. A client
+/// takes a denial as final, so denials wait for `isComplete`. Grants need only the weaker
+/// `isUsable`. `rebuildLosses` are the records that were lost in rebuilding a corrupt database.
 package struct CatchUp: Sendable {
     /// How long after its start a server with old data waits for an anti-entropy round.
     package static let gracePeriod = Duration.seconds(10)
@@ -14,9 +14,9 @@ package struct CatchUp: Sendable {
     /// What is known about a scope since the start.
     package enum Evidence: Sendable {
         case unknown
-        /// A peer holds different records.
+        /// A peer stores different records.
         case differs
-        /// A peer held the same, or no other server can hold the scope.
+        /// A peer stored the same, or no other server can store the scope.
         case confirmed
     }
 
@@ -28,7 +28,7 @@ package struct CatchUp: Sendable {
 
     package init() {}
 
-    /// Records a finding. A confirmation is final.
+    /// A confirmation is final, so later findings are ignored.
     package mutating func note(_ finding: Evidence, of scope: Scope) {
         if evidence[scope] != .confirmed { evidence[scope] = finding }
     }
@@ -45,7 +45,8 @@ package struct CatchUp: Sendable {
         !missing(after: rebuilds).mayAffect(scope) || evidence[scope] == .confirmed
     }
 
-    /// Whether a scope is as reliable as on any server that has been offline for a while.
+    /// Whether a scope may be used to grant access. Merely stale data is accepted after the grace
+    /// period, because servers must work offline. Data that is known to lack records is not.
     package func isUsable(_ scope: Scope, after rebuilds: MissingRecords, uptime: Duration) -> Bool
     {
         if isComplete(scope, after: rebuilds) { return true }

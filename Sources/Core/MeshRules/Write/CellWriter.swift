@@ -16,8 +16,8 @@ struct CellWriter {
         self.erasures = erasures
     }
 
-    /// Returns the author's cell with one more increment. Unless the amount is positive, the cell
-    /// also claims the rights that `succession` passes from former servers to the author.
+    /// Returns the author's cell with one more increment. A decrement or a transfer (amount 0) may
+    /// spend rights inherited from absent servers, so the cell then records taking those over.
     func next(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
@@ -33,14 +33,17 @@ struct CellWriter {
         return cell
     }
 
-    /// - Parameter hasFloor: Whether the new decrement has a floor; nil for any other change.
+    /// Appends a cell to the log. A flag in the record says whether the node's last decrement had a
+    /// floor, so that `FloorBreach` can tell a wrongly negative counter from a permitted one.
+    ///
+    /// - Parameter hasFloor: Nil if the change is not a decrement, which keeps the previous flag.
     func append(
         _ cell: CounterCell, of counter: KeyName, at dot: Dot, hasFloor: Bool? = nil,
         with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        // A retry can make two nodes apply one increment. When that increment ages out of the
-        // cell's `recent` list into `shared`, one of the two copies may have to be cancelled.
+        // A retry can make two nodes apply one increment. A cell *pins* the ID of such a duplicate
+        // when it ages out of the recent list. One of the copies may then have to be cancelled.
         if hasNewSharedIncrements(cell, of: dot.author.node, comparedTo: work.live(counter)) {
             followUps.retries.counters.insert(counter)
         }

@@ -5,10 +5,11 @@ internal import MeshReplication
 
 /// The cells (per-node subtotals) of a counter, reduced to what one increment needs.
 ///
-/// A cell is full after 64 writer generations, so a node that restarts often leaves many cells that
-/// never change. Full cells that no other cell refers to are *settled*, and their sum is cached.
+/// Each live record version of a counter holds one cell. A cell gains an entry when its node writes
+/// after a restart, and is full at 64, so old cells pile up. A full cell is *settled* if no other
+/// cell mentions its entries or its increment IDs. The sum of the settled cells is cached.
 struct CounterView {
-    /// The live records that the increment may update, or in which a retry may already be listed.
+    /// The versions outside the cached sum. Only these can be updated, or have the increment's ID.
     let active: [HeldVersion]
     /// The active cells and the cached sums. They yield the same value as all live cells, and the
     /// same rights (the amount that each node may subtract).
@@ -18,6 +19,7 @@ struct CounterView {
         _ live: [HeldVersion], summary: CounterSummary?, writer: WriterGeneration,
         adding: Increment?
     ) {
+        // Bypass the cache if the write touches a settled cell, as a very late retry can.
         guard let summary, !summary.settled.contains(writer),
             adding.map({ summary.settled.contains($0) }) != true,
             let rest = summary.unsettled(of: live)
@@ -31,7 +33,7 @@ struct CounterView {
     var value: Int64 { CounterSum(cells).value }
 }
 
-/// The settled cells of a counter, with the records that they were read from.
+/// The cached sum of a counter's settled cells, with the hashes of their versions.
 final class CounterSummary: Sendable {
     let settled: SettledCells
     private let sources: [Dot: Digest]
@@ -52,7 +54,7 @@ final class CounterSummary: Sendable {
         live.count == versionCount && unsettled(of: live) != nil
     }
 
-    /// The versions that are not settled; nil if a settled cell is gone or is now referred to.
+    /// The versions that are not settled; nil if a settled cell is gone or another now mentions it.
     func unsettled(of live: [HeldVersion]) -> [HeldVersion]? {
         let rest: [HeldVersion] = live.filter { sources[$0.dot] != $0.id }
         let isValid: Bool =

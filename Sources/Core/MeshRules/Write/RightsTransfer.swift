@@ -14,7 +14,7 @@ struct RightsTransfer {
     private let cells: CellWriter
     private let fleet: FleetState
     private let directory: RightsDirectory
-    /// A random number that tells these transfers from those of another machine with the same key.
+    /// Makes the IDs of these transfers differ from those made by a clone of this machine.
     private let nonce: UInt64
 
     init(_ context: RuleContext, input: RuleInput) {
@@ -22,6 +22,7 @@ struct RightsTransfer {
         cells = CellWriter(missing: input.missing, erasures: context.erasures)
         fleet = context.fleet
         directory = input.rights
+        // The spare generation serves only as a fresh random number.
         nonce = input.spareGeneration.value
     }
 
@@ -60,7 +61,8 @@ struct RightsTransfer {
             directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
-        // Add the amount that negative balances (debts) would deduct from the receiver.
+        // If a server has overdrawn its rights, the others cover its debt. A transfer can shift
+        // that burden to the receiver, so add enough for it to still gain the granted amount.
         // Bounded: each term is below 2^53, so the sum fits in an Int64.
         let amount: Int64 = gift + rights.debtCompensation(from: own, to: request.receiver)
         let transfer = CounterCell.Transfer(
@@ -85,9 +87,9 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// Whether the policy lets the sender and the receiver write the counter. This node may lack
-    /// the certificate of a receiver at another site until that server writes. Such a receiver gets
-    /// rights only to a counter that is not per-site and that every server of the scope may write.
+    /// Whether the policy lets both the receiver and the sender (the peer that delivered the
+    /// request) write the counter. The certificate of a receiver at another site may be unknown. It
+    /// then gets rights only if the scope spans sites and all its servers may write.
     private func isAllowed(
         _ request: RightsRequest, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {
@@ -116,6 +118,7 @@ struct RightsTransfer {
     ) {
         let scope: Scope = counter.scope
         writer.avoidSupersedingLostRecords(of: scope, in: &work)
+        // Cells are ordered by their number of increments, so a transfer adds an increment of zero.
         var seed = WireWriter(reserving: 8)
         seed.u64(nonce)
         let marker = Increment(

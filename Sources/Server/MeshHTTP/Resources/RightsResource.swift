@@ -5,8 +5,11 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// `/v1/rights`. A server's rights are the share of a bounded counter that it may subtract. When a
-/// server is down, an operator can release its stranded rights to another server of the site.
+/// `/v1/rights`. A server's rights are the part of a bounded counter that it may subtract. The API
+/// text calls a decrement a sale.
+///
+/// A server that shuts down lends its rights to a neighbour, their `holder`. If it dies instead,
+/// they are stranded until an operator releases them to the site's oldest server, the `heir`.
 struct RightsResource: Sendable {
     let service: RightsService
     let remote: RemoteRights
@@ -24,6 +27,7 @@ struct RightsResource: Sendable {
         )
     }
 
+    /// Releases the server named at the end of the path. The centre relays this to its site.
     func release(_ call: Call) async throws -> Response {
         let server: String = try Call.subject(call.last)
         if let reply = try await remote.release(server) { return Response(relaying: reply) }

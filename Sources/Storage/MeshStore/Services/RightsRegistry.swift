@@ -9,15 +9,16 @@ internal import Synchronization
 
 /// Tracks which servers may use the rights to decrement bounded counters.
 ///
-/// A server's *rights* are the part of a counter's value that it may subtract. This type holds the
-/// `RightsDirectory` for transactions, and stores the records that change it. A *release* lets
-/// another server use an absent server's rights. A *handover* moves all of a server's rights (its
-/// *share*) between running servers, and a `ShareCustody` record names their current holder.
+/// A server's *rights* are the part of a counter's value that it may subtract. This type keeps the
+/// in-memory `RightsDirectory` in step with two kinds of replicated record:
+/// - A *release*, by which an operator lets the site use the rights of a switched-off server.
+/// - A `RightsCustody`, by which a server lends its rights to a neighbour or returns borrowed ones.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let prefix: String = "rights-released/"
-    /// Names the local note that lists the former servers whose rights this one has inherited. Its
-    /// value is a format byte (1), followed by 32-byte node IDs.
+    /// The key of the local state that lists the former servers whose last decrements have arrived.
+    /// Its value is a format byte (1), followed by 32-byte node IDs. Its kind is `.copy`, because
+    /// it describes this copy of the database.
     private static let inheritedNoteName: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
@@ -36,10 +37,11 @@ package struct RightsRegistry: Sendable {
         return Set(scopes).sorted().filter { store.fleet.certificate.allows(.read, $0) }
     }
 
-    /// Counts the counters that this site uses and to which the given servers have rights.
+    /// Counts this site's counters to which given servers have rights, ignoring loans and releases.
     ///
     /// - Parameters:
-    ///   - groups: maps the short ID of each such server to its key in the result.
+    ///   - groupByHolder: groups servers by short ID. With `[a: x, b: x]`, `counts[x]` is the
+    ///     number of counters to which `a` or `b` has rights.
     ///   - limit: the search ends after about this many counters.
     package func countCounters(
         by groups: [UInt64: UInt64], examining limit: Int
@@ -77,8 +79,8 @@ package struct RightsRegistry: Sendable {
                 try scopes.filter { try agreement.isEqual($0, in: index) == true }
             }
         }
-        // The basis is the system scopes that say which counters exist and who may decrement them.
-        // Compare it before reading the policies, so that no policy can arrive unnoticed.
+        // Two system scopes say which counters exist and who may decrement them. Compare them
+        // before reading the policies, so that no policy can arrive unnoticed.
         let basis: Set<Scope> = Set([NamespacePolicy.scope, scope].filter(session.mayShare))
         let equalBasis: Set<Scope> = try equal(among: basis)
         var sites: Set<String> = (session.sites ?? []).union([store.appSite])
@@ -89,7 +91,7 @@ package struct RightsRegistry: Sendable {
         var comparison = CounterComparison(
             counters: counters, basis: basis, complete: equalBasis.union(try equal(among: counters))
         )
-        // A rebuild leaves holes in logs, which streaming their tails does not fill.
+        // A round sends only the tails of logs, so it cannot fill the gaps that a rebuild has left.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
         comparison.streamed = counters.union([scope]).filter {
             agreement.covers($0) && holes?.mayAffect($0) != true
@@ -97,9 +99,10 @@ package struct RightsRegistry: Sendable {
         return comparison
     }
 
-    /// Lets this server use its rights without a peer's confirmation; nil stands for all scopes.
+    /// Ends the wait for missed decrements, so that rights can be used; nil stands for all scopes.
     package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
 
+    /// Blocks the use of rights after a restore from a VM snapshot, which forgets later decrements.
     func withholdIfRestored() {
         let isRestored = store.process.observeRestore { apply(.restored) }
         if isRestored { store.observers.rightsChanged(.restored) }
@@ -151,7 +154,7 @@ package struct RightsRegistry: Sendable {
             scope: scope, writes: [Write(.put, key, contentType: "", body: share.encoded)])
     }
 
-    /// Each giver has its own key, so that a late write cannot supersede a newer handover.
+    /// Each author has its own key, so that a late write cannot supersede a newer handover.
     private static func key(of share: ShareCustody) -> String {
         "\(commonPrefix)custody/\(share.owner)/\(share.giver)"
     }
@@ -168,7 +171,6 @@ package struct RightsRegistry: Sendable {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 
-    /// The write that begins some releases and ends others.
     package func request(releasing: [NodeID] = [], restoring: [NodeID]) throws -> WriteRequest {
         func write(_ kind: Record.Kind, _ node: NodeID) throws -> Write {
             let key = try RecordKey("\(Self.prefix)\(node)")
@@ -179,7 +181,7 @@ package struct RightsRegistry: Sendable {
         return WriteRequest(scope: scope, writes: writes)
     }
 
-    /// Reloads the releases if a transaction may have changed them, before the next one begins.
+    /// Calls `load` if a transaction may have changed its records, before the next one begins.
     func refresh(after touched: TouchedKeys) {
         guard touched.touchesSystemScopes else { return }
         let scope: Scope = scope
@@ -191,7 +193,8 @@ package struct RightsRegistry: Sendable {
         if isTouched { store.attempt("read the releases of counter rights", load) }
     }
 
-    /// A release wins over a concurrent deletion of it, so that all servers agree without clocks.
+    /// Reads the custody records and releases into the directory. A release wins over a concurrent
+    /// deletion of it, so that all servers agree without clocks.
     package func load() throws {
         let prefix: [UInt8] = Array(Self.commonPrefix.utf8)
         let versions: [HeldVersion] = try store.records.read { snapshot in

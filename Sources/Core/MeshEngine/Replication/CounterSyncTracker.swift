@@ -14,17 +14,15 @@ struct CounterEvidence {
     private struct Round {
         let node: NodeID
         let isCentral: Bool
-        /// The scopes in which the previous round was clean.
         let earlier: Set<Scope>
-        /// The scopes with a skipped log, a refused or deferred commit, a gap, a fork, or a summary
-        /// (a log that only lists its node's earlier writer generations).
+        /// The scopes in which the round may have missed records, so that it is not clean.
         var incomplete: Set<Scope>
-        /// The scopes that are complete once all that the peer sends in this round is stored.
+        /// The scopes in which this round should deliver all records that this server lacks.
         var streamed: Set<Scope> = []
         var received: Set<LogName> = []
         var sent: [Scope] = []
         var hasEnded: Bool = false
-        /// The scopes in which this round was clean; nil until it has ended.
+        /// Nil until the round has ended and its records are stored.
         var stored: Set<Scope>?
     }
 
@@ -65,6 +63,7 @@ struct CounterEvidence {
         if count >= Self.logsMax || message.hasFileChunk { return abandon(id) }
         rounds[id]?.received.insert(message.log)
         let isStored: Bool = outcome.refusal == nil && outcome.waitsFor == nil && !outcome.hasGap
+        // A summary lists a node's finished logs, which changes the set of logs to compare.
         if !isStored || outcome.isFork || message.author.generation.isSummary {
             rounds[id]?.incomplete.insert(message.scope)
         }
@@ -78,7 +77,8 @@ struct CounterEvidence {
             round.sent.count < Self.logsMax
         else { return }
         var stored: Set<Scope> = round.streamed.subtracting(round.incomplete)
-        // A centre that differs and streams nothing may have lost its database connection.
+        // A central server that has lost its database connection sends nothing, which would look
+        // clean. So with such a peer, count only the scopes in which a log was transferred.
         if round.isCentral { stored.formIntersection(round.received.map(\.scope) + round.sent) }
         rounds[id]?.stored = stored
         results[round.node]?.complete.formUnion(stored.intersection(round.earlier))

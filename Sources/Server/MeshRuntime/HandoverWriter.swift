@@ -6,10 +6,12 @@ internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
-/// Records the handover of a server's *share*: all its rights to decrement bounded counters. A
-/// server that stops lends its share to another server of its site, in two *moves*: the giver stops
-/// using the share and records the new holder, and that holder then records its acceptance.
-/// `RightsHandover` decides the moves. A graceful shutdown waits for them.
+/// Writes the records by which a stopping server lends its rights to decrement bounded counters to
+/// a neighbour. `RightsHandover` decides on the changes, and a graceful shutdown waits for them.
+///
+/// A handover takes two `RightsCustody` records. The `giver` stops using the rights and writes an
+/// offer, and the new `holder` writes an acceptance. The giver is the rights' `owner`, unless it
+/// returns or passes on rights that it has borrowed.
 final class ShareMover: Sendable {
     /// A shutdown examines this many counters. If there are more, it assumes that it has rights.
     private static let examinedMax: Int = 500
@@ -18,7 +20,7 @@ final class ShareMover: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
-    /// The owners of the shares that are being moved.
+    /// The servers whose rights have a change in progress.
     private let busy: Mutex<Set<NodeID>> = Mutex([])
     private let waiter: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
 
@@ -48,6 +50,7 @@ final class ShareMover: Sendable {
         }
         if isInvolved { return true }
         let ownID: UInt64 = CounterCell.Transfer.shortID(of: own)
+        // Look for any counter to which this server has rights.
         let found = try store.rights.countCounters(by: [ownID: ownID], examining: Self.examinedMax)
         return !found.counts.isEmpty || !found.isComplete
     }
@@ -58,7 +61,7 @@ final class ShareMover: Sendable {
         step(move) { [self] in
             if move.next.isAccepted { return try write(move) }
             store.rights.apply(.surrendered(move.previous))
-            // This empty job is a barrier: any write that still used the share commits before it.
+            // This empty job is a barrier: any write that still used the rights commits before it.
             writer.rebalanceRights([]) { [self] result in
                 step(move) { [self] in
                     try result.get()
@@ -68,7 +71,7 @@ final class ShareMover: Sendable {
         }
     }
 
-    /// Runs blocking work unless the move is outdated. The work must lead to `finish`, or throw.
+    /// Runs blocking work unless the change is outdated. The work must lead to `finish`, or throw.
     private func step(_ move: ShareMove, _ work: @escaping @Sendable () throws -> Void) {
         scheduler.runStoreWork(mayBlock: true) { [self] in
             do {
@@ -83,6 +86,8 @@ final class ShareMover: Sendable {
         }
     }
 
+    /// Stores a record. An offer states how long the counter logs are at the giver. An acceptance
+    /// is checked against those lengths, so that the new holder misses no decrement.
     private func write(_ move: ShareMove) throws {
         let members: Set<NodeID> = Set(store.rights.directory.members.map(\.node))
         let progress: ShareCustody.Progress = try store.rights.progress(of: members)

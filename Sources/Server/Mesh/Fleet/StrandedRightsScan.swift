@@ -4,9 +4,9 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshStore
 
-/// Detects stranded stock. The value of a bounded counter is divided among servers as *rights*: the
-/// amount that each may subtract. Rights are stranded while their holder is unreachable, or is
-/// still catching up on earlier decrements (sales).
+/// Detects rights that nobody can use. The value of a bounded counter is divided among servers as
+/// *rights*: the amount that each may subtract. They are *stranded* while their holder is
+/// unreachable, or is still fetching decrements that it has missed.
 ///
 /// Only the oldest running server of a site reports them, so that the site has one issue. A server
 /// that has been unable to use its own rights for a minute also reports that.
@@ -27,7 +27,8 @@ struct StrandedStockScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var current: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
-        // While it may lack sales, a server cannot use its own rights or those of former servers.
+        // While this server waits, it is itself the blocker: of its own rights, and of those that
+        // it will take over from former servers.
         waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
             let own: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)
@@ -42,6 +43,7 @@ struct StrandedStockScan: Sendable {
         guard current != blockers || next <= now else { return }
         blockers = current
         next = now.advanced(by: Self.interval)
+        // Try the sample first, and scan up to the full limit only if that finds nothing.
         isStranded = try [Self.sampleSize, RightsService.examinedMax].contains {
             try !store.rights.countCounters(by: current, examining: $0).counts.isEmpty
         }

@@ -2,10 +2,10 @@
 
 package import MeshCore
 
-/// Records who may use a server's *share*: the amounts that it may subtract from bounded counters.
+/// Records who may use a server's *rights*: the amounts that it may subtract from bounded counters.
 ///
-/// A server that stops lends its share to a neighbour. Only the current holder writes the record
-/// with the next `serial`, so a share never has two users. See the article `CounterFormat`.
+/// When their `owner` stops, it lends them to a neighbour. Only the current `holder` writes the
+/// record with the next `serial`, so they never have two users. See the article `CounterFormat`.
 package struct ShareCustody: Hashable, Sendable {
     /// How many records of each of the site's servers have arrived without a gap, by counter scope.
     package typealias Progress = [Scope: [NodeID: UInt64]]
@@ -18,7 +18,7 @@ package struct ShareCustody: Hashable, Sendable {
     package let holder: NodeID
     /// The author of the record.
     package let giver: NodeID
-    /// What the giver had stored once it had stopped using the share.
+    /// What the giver had stored once it had stopped using the rights.
     package var progress: Progress = [:]
 
     package init(of owner: NodeID, serial: UInt64, from giver: NodeID, to holder: NodeID) {
@@ -28,13 +28,13 @@ package struct ShareCustody: Hashable, Sendable {
         self.holder = holder
     }
 
-    /// A handover takes two records: A gives the share to B, and B accepts by giving it to itself.
-    /// In between, nobody uses the share.
+    /// A handover takes two records: A offers the rights to B, and B accepts by giving them to
+    /// itself. In between, nobody uses them.
     package var isAccepted: Bool { giver == holder }
 
     package var isWithOwner: Bool { isAccepted && holder == owner }
 
-    /// The winning record for each share, by owner.
+    /// The winning record for each owner.
     package static func latest(of all: [ShareCustody]) -> [NodeID: ShareCustody] {
         Dictionary(all.map { ($0.owner, $0) }) {
             ($0.serial, $0.giver, $0.holder) < ($1.serial, $1.giver, $1.holder) ? $1 : $0
@@ -75,12 +75,12 @@ package struct ShareCustody: Hashable, Sendable {
 
 /// A change of custody, which the store makes only if `previous` is still current.
 package struct ShareMove: Hashable, Sendable {
-    /// How this server's progress must compare with that of `previous`.
+    /// How the log lengths at this server must compare with those in the offer, `previous`.
     package enum Condition: Hashable, Sendable {
         case unconditional
         case caughtUp
-        /// Like `caughtUp`, but the giver's logs must end exactly where it said. If it wrote more
-        /// and then went offline, relays may have dropped counter records as superseded, while the
+        /// Like `logsReachOffer`, but the giver's logs must end exactly there. If it wrote more and
+        /// then went offline, relays may have dropped counter records as superseded, while the
         /// newer records that replace them have not arrived.
         case caughtUpExactly
     }
