@@ -50,7 +50,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badSchema = "bad_schema"
     case schemaViolated = "schema_violated"
     case badManifest = "bad_manifest"
-    /// The list of chunk indexes is invalid.
+    /// The list of chunk indexes of a content release is invalid. This is unrelated to `badPlace`.
     case badPlaces = "bad_places"
     case badRelease = "bad_release"
     case badPublication = "bad_publication"
@@ -66,19 +66,26 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case methodRefused = "method"
     case tooSlow = "too_slow"
     case exists
+    /// The namespace's merge kind, such as register or counter, does not support the operation.
     case wrongMerge = "wrong_merge"
     case counterFull = "counter_full"
     /// A decrement could take a bounded counter below zero.
     case floor
+    /// Several servers have the given name.
     case ambiguous
+    /// The server cannot leave the mesh yet, because no other server has all of its data.
     case notHandedOver = "not_handed_over"
+    /// A server's allowance of a bounded counter cannot be reclaimed, because it is reachable.
     case rightsInUse = "rights_in_use"
+    /// A content release with the same or a higher number already exists.
     case notNewer = "not_newer"
+    /// Some chunks of a content release have not been uploaded yet.
     case incomplete
     case policyConflict = "policy_conflict"
     case cursorGone = "cursor_gone"
     case preconditionFailed = "precondition_failed"
     case tooLarge = "too_large"
+    /// The request exceeds a limit, such as that on the writes in a batch.
     case limit
     case targetTooLong = "target_too_long"
     case encodingRefused = "encoding_refused"
@@ -102,6 +109,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case tooManyFeeds = "too_many_feeds"
     case indexIncomplete = "index_incomplete"
     case leaving
+    /// The server is waiting for the key of its encrypted storage.
     case locked
     case unanswered
     case partitionUnavailable = "partition_unavailable"
@@ -110,7 +118,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case storage
     case diskFull = "disk_full"
 
-    /// The effect that a failed request may have had.
+    /// What remains of a failed request: the side effect that it may have had.
     public enum Remains: Sendable {
         /// Nothing has changed.
         case nothing
@@ -118,7 +126,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         case unknown
     }
 
-    /// Whether and when to retry.
+    /// Retry advice: whether and when to send the request again.
     public enum Again: Sendable {
         /// Only with a changed request.
         case changed

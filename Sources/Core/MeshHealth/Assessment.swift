@@ -4,11 +4,13 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 
-/// The health of the mesh as one server sees it, which every command, metric and page shows.
+/// The health of the mesh as one server sees it. Every command, metric and page shows this result,
+/// so they all agree.
 ///
-/// It is a pure function of `HealthFacts`. `LocalRules` assess this server, `PeerRules` assess the
-/// others, and `SiteHealth` combines the results by site. Servers are assessed on demand, so a
-/// query about one site costs little at a large centre.
+/// It is a pure function from `HealthFacts` to `HealthIssue`s. `LocalRules` assess this server,
+/// `PeerRules` assess the others, and `SiteHealth` combines the results by site. Servers are
+/// assessed on demand, so a query about one site costs little even among thousands. A *neighbour*
+/// is a server of the same site.
 package struct Assessment: Sendable {
     package let facts: HealthFacts
     let local: LocalRules
@@ -26,8 +28,8 @@ package struct Assessment: Sendable {
     /// The assessment of any server. A former member has no issues.
     package func health(of server: ServerFacts) -> ServerHealth {
         let health: ServerHealth = findings(about: server)
-        // If this server cannot reach the centre, neither can a linked server of its site, which
-        // would otherwise relay the traffic. So report the partition for that server too.
+        // A linked neighbour would relay this server's traffic to the centre. So if this server
+        // cannot reach the centre, neither can the neighbour, and it gets the same issue.
         guard server.isMember, server.isLinked, facts.isNeighbour(server), !server.isCentral,
             let partition = local.partition(isStrict: false, of: server.name)
         else { return health }
@@ -36,17 +38,18 @@ package struct Assessment: Sendable {
             channels: health.channels, unproven: health.unproven)
     }
 
-    /// The assessment of a server, without the network partition that it shares with this one.
+    /// Like `health(of:)`, but does not repeat `centreUnreachable` for this server's neighbours.
     func findings(about server: ServerFacts) -> ServerHealth {
         server.id == facts.own.id ? own : remote.health(of: server)
     }
 
-    /// The observed sites, the worst first.
+    /// The sites from which this server receives health reports, the worst first.
     package var sites: [SiteHealth] {
         let observed = facts.peers.filter { $0.isMember && facts.observes($0) }
         var members = Dictionary(
             grouping: [own] + observed.map(remote.health), by: \.status.site)
         var notices = notices + reportedNotices
+        // Also list a site without members if it just lost one to a revocation or has an incident.
         for server in facts.peers where server.wasRevokedRecently && !server.isCentral {
             guard members[server.status.site] == nil, facts.observes(server) else { continue }
             members[server.status.site] = []
@@ -67,7 +70,7 @@ package struct Assessment: Sendable {
     /// The issues of connectors, by site. They concern a site, and none of its servers.
     package var connectorIssues: [String: [HealthIssue]] { facts.connectorIssues() }
 
-    /// The issues of whole sites: those of connectors, and incidents, which outlast their server.
+    /// By site, the connectors' issues and the open incidents, which outlast the affected server.
     private var sharedIssues: [String: [HealthIssue]] {
         facts.incidents.merging(connectorIssues, uniquingKeysWith: +)
     }
@@ -82,6 +85,7 @@ package struct Assessment: Sendable {
             // Neighbours count the same unsent records.
             issues += health.issues.filter { !(hasUnsent && $0.code == .unsent) }
         }
+        // Servers of other sites matter only if they ask for their storage key or are incompatible.
         for peer in facts.peers where !peer.keyRequests.isEmpty && !facts.isNeighbour(peer) {
             issues += remote.health(of: peer).issues.filter { $0.code == .locked }
         }
@@ -100,7 +104,8 @@ package struct Assessment: Sendable {
         return issues + notices + sharedIssues[facts.own.status.site, default: []]
     }
 
-    /// `siteIssues`, and the known issues of those among `others` that respond from other sites.
+    /// `localSiteIssues`, plus the issues of the servers `others` and of their sites. Of a server
+    /// at another site, only faults and replication stalls are listed, and only while it is alive.
     package func issues(including others: [ServerHealth]) -> [HealthIssue] {
         let home = facts.own.status.site
         let remoteIssues = others.filter { $0.status.site != home && $0.status.state == .alive }
@@ -116,7 +121,8 @@ package struct Assessment: Sendable {
             + reportedNotices.filter { listed.contains($0.subject.prefix { $0 != "/" }) }
     }
 
-    /// What this server has seen of other servers, and the centre may be unable to see.
+    /// Issues of other servers that this one has seen first-hand. It reports them because the
+    /// centre may not see them: a locked server, say, may ask only a neighbour for its storage key.
     var observations: [HealthIssue] {
         let refusals: [HealthIssue] = facts.peers.filter(facts.isNeighbour)
             .flatMap { remote.health(of: $0).issues }
@@ -124,7 +130,7 @@ package struct Assessment: Sendable {
         return notices + refusals + facts.unreachableNeighbours
     }
 
-    /// The `observations` of other servers that this one has not made itself.
+    /// The `witnessedIssues` that other servers have reported, unless this one sees them too.
     var reportedNotices: [HealthIssue] {
         let reported: [HealthIssue] = local.shared.observations.sorted { $0.key < $1.key }
             .flatMap(\.value).filter { $0.code != .neighbourUnreachable }
@@ -138,7 +144,8 @@ package struct Assessment: Sendable {
         return reported.filter { !known.contains(where: $0.isSameFinding) }
     }
 
-    /// Findings about identities, for which only this server may hold the evidence.
+    /// Servers that await approval, share an enrolment ticket, still run after being replaced, or
+    /// have forked their log. Only this server may have the evidence.
     private var notices: [HealthIssue] {
         var issues = facts.unapproved.map {
             HealthIssue(.approvalPending, $0.name, with: [.address: .text($0.address)])

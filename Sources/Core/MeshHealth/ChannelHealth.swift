@@ -5,7 +5,15 @@ package import MeshContent
 /// The state of one server in a content channel (a series of file releases that roll out in
 /// stages), compared with the release that it should serve.
 package struct ChannelHealth: Sendable {
-    /// Raw values are part of the API. `held` waits for a rollout stage or for download hours.
+    /// How far the server is with the channel's releases. Raw values are part of the API.
+    ///
+    /// - `current`: it serves the newest release that is rolled out to it.
+    /// - `scheduled`: it waits for a release's start time.
+    /// - `updating`: it is downloading or activating a release.
+    /// - `held`: it waits for its rollout stage to open, or for its daily download hours.
+    /// - `unknown`: it is unreachable or cannot write, so its last report may be out of date.
+    /// - `behind`: it should be updating, but makes no progress.
+    /// - `failed`: the release failed there or was refused.
     package enum State: String, Sendable {
         case current, scheduled, updating, held, unknown, behind, failed
 
@@ -14,23 +22,24 @@ package struct ChannelHealth: Sendable {
     }
 
     package let channel: String
-    /// How the server's status compares with `intended`.
     package let state: State
-    /// The newest release whose start time and rollout stage have come for the server, if any.
+    /// The release that the server should serve now: the newest that is rolled out to it and past
+    /// its start time.
     package let intended: ReleaseNumber?
-    /// The newest release that the server's stage allows but it does not serve, even if not due.
+    /// The newest release that is rolled out to the server but not active yet. Its start time may
+    /// be in the future.
     package let pending: ReleaseNumber?
     /// What the server last reported; nil if it never has.
     package let status: ChannelProgress?
 
-    /// A copy in which a settled state is `unknown`, for a server that may have missed a release.
+    /// The result for a server that cannot learn of new releases, and so may only seem up to date.
     var unconfirmed: ChannelHealth {
         ChannelHealth(
             channel: channel, state: state.isSettled ? .unknown : state, intended: intended,
             pending: pending, status: status)
     }
 
-    /// A copy in which a download is `behind`, for a server that has missed its download hours.
+    /// The result for a server that has missed its daily download hours.
     var overdue: ChannelHealth {
         ChannelHealth(
             channel: channel, state: status?.phase == .fetching ? .behind : state,

@@ -6,13 +6,11 @@ internal import MeshCore
 /// tokens, a broken URL, a crash loop, and settings that would fail at the next start.
 package struct ClientFacts: Sendable {
     package var requests: RequestWatch = RequestWatch()
-    /// The valid tokens that expire.
     package var tokens: [(name: String, lifetime: Duration, remaining: Duration)] = []
     /// Whether the site has a valid token with which an application can write.
     package var canTokensWrite: Bool = true
-    /// An advertised URL that does not work.
     package var failingURL: (url: String, cause: String)?
-    /// How long a sync takes, while the disk is slow.
+    /// How long an fsync takes, while the disk is slow.
     package var slowSync: Duration?
     /// When the server was started since its last orderly stop, in seconds since 1970.
     package var starts: [UInt32] = []

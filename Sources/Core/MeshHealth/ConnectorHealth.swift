@@ -11,21 +11,20 @@ package struct ConnectorFacts: Sendable {
 
     /// `SITE/BRIDGE/CONNECTOR`.
     package let name: String
-    /// The namespace in which the connector writes its status record.
     package let namespace: String
     /// The problems that `meshctl bridge status` shows.
     package var problems: [HealthIssue.Code] = []
     package var silentFor = Duration.zero
     package var failingFor = Duration.zero
     package var deadLetters: Int = 0
-    /// The namespaces that a sink delivers.
     package var delivered: [String] = []
 
     package init(name: String, namespace: String) {
         (self.name, self.namespace) = (name, namespace)
     }
 
-    /// - Parameter isCurrent: whether a newer record would have reached this server.
+    /// - Parameter isCurrent: whether the site's replication is up to date. Otherwise a connector
+    ///   may only seem silent.
     func issues(isCurrent: Bool) -> [HealthIssue] {
         problems.compactMap { code in
             var issue = HealthIssue(code, name, with: [.namespace: .text(namespace)])

@@ -5,10 +5,10 @@ internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshMembership
 
-/// Finds the first cause that keeps a server, a scope or an address from being in sync.
+/// Answers `meshctl why`: why is this server, scope (set of records) or address not in sync?
 ///
-/// It picks the most relevant issue from the `Assessment`, and adds causes that concern only the
-/// given subject, such as a failed dial. The result is `inSync` if nothing is wrong.
+/// Each method returns one issue as the likely root cause, or `inSync` if nothing is wrong. It
+/// picks that issue from the `Assessment`, or from causes specific to the subject, like a failed dial.
 package struct Diagnosis {
     private let assessment: Assessment
     private var facts: HealthFacts { assessment.facts }
@@ -18,7 +18,7 @@ package struct Diagnosis {
     /// A fault of this server, which is the first cause for every subject.
     package var ownFault: HealthIssue? { assessment.local.faults.first }
 
-    /// - Parameter sharesRecords: false if its certificate grants none of the records held here.
+    /// - Parameter sharesRecords: false if its certificate grants none of the records stored here.
     package func server(_ server: ServerFacts, sharesRecords: Bool) -> HealthIssue {
         if let ownFault { return ownFault }
         if server.id == facts.own.id {
@@ -47,7 +47,7 @@ package struct Diagnosis {
         return lag(of: server) ?? stall() ?? inSync(server.name, with: [server])
     }
 
-    /// - Parameter replicas: the servers that may hold the scope, this one included if it may.
+    /// - Parameter replicas: all servers that may store the scope, which can include this one.
     package func scope(_ scope: Scope, replicas: Set<NodeID>, hasPolicy: Bool) -> HealthIssue {
         let name = scope.description
         guard replicas.contains(facts.own.id) else {
@@ -63,6 +63,8 @@ package struct Diagnosis {
         ownFault ?? stall() ?? records(namespace, at: facts.peers)
     }
 
+    /// Finds why the records called `name` are not in sync with `replicas`. In order: no replica is
+    /// linked, one has an issue that blocks replication, or one lags.
     private func records(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
         let others = replicas.filter { $0.isMember && ($0.isLinked || facts.observes($0)) }
         let issues = others.lazy.filter(facts.observes).flatMap {
@@ -96,7 +98,7 @@ package struct Diagnosis {
         return cause ?? HealthIssue(.inSync, name)
     }
 
-    /// Replaces the result `inSync` for a namespace with the first issue of one of its sinks.
+    /// If `cause` is `inSync`, returns instead any issue of a connector that exports the namespace.
     package func includingSinks(of namespace: String, after cause: HealthIssue) -> HealthIssue {
         guard cause.code == .inSync else { return cause }
         let bySite = facts.connectorIssues { $0.delivered.contains(namespace) }
@@ -124,6 +126,7 @@ package struct Diagnosis {
         return stall() ?? HealthIssue(.inSync, address.address)
     }
 
+    /// Whether this server is cut off from the centre, or has records stuck on their way in or out.
     private func stall(in scope: Scope? = nil) -> HealthIssue? {
         assessment.local.partition(isStrict: true) ?? assessment.local.stalls(in: scope).first
     }
@@ -139,7 +142,8 @@ package struct Diagnosis {
     }
 
     private func dialFailure(of server: ServerFacts) -> HealthIssue? {
-        // A server behind a load balancer is gossiped with the balancer's address.
+        // Ignore a gossiped (`told`) address that led back to this server. That is normal behind a
+        // load balancer, because the servers there are all gossiped with the balancer's address.
         let all: [AddressFacts] = facts.addresses.filter {
             $0.failures > 0 && !($0.source == .told && $0.lastFailure?.cause == .ownAddress)
         }

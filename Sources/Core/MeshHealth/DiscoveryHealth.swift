@@ -7,7 +7,6 @@ package struct DiscoveryFacts: Sendable {
     /// One interface, for one address family.
     package struct Interface: Sendable {
         let name: String
-        /// Beacons sent.
         package var sent: UInt64 = 0
         /// Why the last beacon could not be sent.
         package var error: String?
@@ -22,7 +21,6 @@ package struct DiscoveryFacts: Sendable {
     /// How long an interface with linked neighbours may hear no beacon.
     private static let silenceMax = Duration.seconds(45)
 
-    /// `discovery.enabled`.
     package var isEnabled = true
     /// The interfaces in use; nil before discovery has started.
     package var interfaces: [Interface]?

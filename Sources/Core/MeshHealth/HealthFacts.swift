@@ -18,7 +18,6 @@ package struct ServerFacts: Sendable {
     }
 
     package let id: NodeID
-    /// Its state, its lag and its last report.
     package var status: ObservedServer
     package var isCentral = false
     /// Whether it belongs to a shard of the centre that does not serve the local site.
@@ -30,14 +29,13 @@ package struct ServerFacts: Sendable {
     package var clockOffset: Duration?
     /// Whether it was heard recently although another server has taken its place.
     package var runsAfterReplacement = false
-    /// Why its release could not link here recently, as a sentence that names the server.
+    /// Why its software version recently prevented a link, as a sentence that names the server.
     package var incompatibility: String?
     package var revocationReason: String?
     /// Whether it was revoked in the last weeks, other than by closing its site.
     package var wasRevokedRecently = false
     /// The requests for its storage key that await an operator, one for each address.
     package var keyRequests: [(address: String, age: Duration)] = []
-    /// The port of its links.
     package var port: UInt16?
 
     package init(id: NodeID, status: ObservedServer) { (self.id, self.status) = (id, status) }
@@ -64,7 +62,6 @@ package struct AddressFacts: Sendable {
     package var node: NodeID?
     package var nodeName: String?
     package var dials = 0
-    /// Consecutive failed dials.
     package var failures = 0
     package var lastFailure: DialFailure?
 
@@ -76,7 +73,7 @@ package struct AddressFacts: Sendable {
 /// The input of the health rules: one server's view of itself and of the mesh at one moment.
 package struct HealthFacts: Sendable {
     package var own: ServerFacts
-    /// The moment, on this host's monotonic clock.
+    /// The time of the snapshot, on this host's monotonic clock.
     package var now = Instant(nanoseconds: 0)
     /// The same in seconds since 1970.
     package var wallSeconds: UInt64 = 0
@@ -84,7 +81,6 @@ package struct HealthFacts: Sendable {
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
     package var clients: ClientFacts = ClientFacts()
-    /// The open incidents, by site.
     package var incidents: [String: [HealthIssue]] = [:]
     package var peers: [ServerFacts] = []
     package var centre = CentreReach.unknown
@@ -98,16 +94,15 @@ package struct HealthFacts: Sendable {
     /// Why `/readyz` fails, and since when it has.
     package var notReady: (reason: String, since: Instant)?
 
-    /// The data directory.
     package var directory = ""
     package var isDiskFull = false
     /// Corrupt records that a peer may still supply.
     package var corruptRecords = 0
-    /// The store's descriptions of rebuilds that are unfinished or lost writes.
+    /// A warning for each rebuild of a corrupt database that is unfinished or has lost writes.
     package var rebuilds: [String] = []
     /// Why the corrupt file of local, unreplicated state could not be replaced.
     package var notesFailure: String?
-    /// The standbys of a store in a database server.
+    /// The number of PostgreSQL standbys, if the store is in PostgreSQL.
     package var standbys: (running: Int, expected: Int)?
     package var backup: BackupStatus?
     /// How far this host's clock is ahead of its peers', if beyond the tolerance.

@@ -2,11 +2,11 @@
 
 package import MeshMembership
 
-/// One finding about a server, an address, an interface or a scope. It contains no prose.
+/// One problem with a server, an address, an interface or a scope. It contains no prose.
 ///
 /// `Documentation/Reference/Issues.md` lists the codes with their parameters.
 package struct HealthIssue: Hashable, Sendable {
-    /// The kind of finding. Raw values are part of the API.
+    /// The kind of issue. Raw values are part of the API.
     package enum Code: String, CaseIterable, Sendable {
         // Replication.
         case unsent, behind

@@ -4,10 +4,13 @@ internal import MeshCore
 internal import MeshEngine
 package import MeshMembership
 
-/// Selects the findings that a server puts into its report, so that the centre shows them too.
+/// Selects the issues that a server gossips in its health report, so that the centre shows them.
+///
+/// A report carries problems in two forms: numeric *health codes* for a fixed set of conditions,
+/// such as a full disk, and a size-limited list of issues with parameters. This builds the list.
 package enum IssueReport {
-    /// These issues are never sent. The first three say that the server is isolated, which is no
-    /// longer true if the report arrives. The receiver derives the last two itself.
+    /// The first three say that the server is isolated, which is no longer true if the report
+    /// arrives. The receiver derives the last two itself.
     static let implied: Set<HealthIssue.Code> = [
         .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
     ]
@@ -18,7 +21,7 @@ package enum IssueReport {
     /// This many bytes of the report are kept free for `issuesOmitted`.
     private static let reserve: Int = 40
 
-    /// Only first-hand findings are included, so servers cannot keep each other's issues alive.
+    /// Only first-hand issues are included, so servers cannot keep each other's issues alive.
     package static func issues(of assessment: Assessment, uptime: Duration) -> [ReportedIssue] {
         func isSettled(_ issue: HealthIssue) -> Bool {
             uptime >= PendingRecords.stallThreshold || !usualAtStart.contains(issue.code)
@@ -32,6 +35,7 @@ package enum IssueReport {
             observed: assessment.observations.filter(isSettled), by: own)
     }
 
+    /// Encodes as many issues as fit into a report, followed by a count of any that do not.
     static func encode(
         own: [HealthIssue], observed: [HealthIssue], by author: ServerFacts
     ) -> [ReportedIssue] {
@@ -66,8 +70,8 @@ package enum IssueReport {
 extension [HealthIssue] {
     /// Adds the reported issues that are new, and completes the parameters of the others.
     ///
-    /// A report's health codes are more recent than its issues, so an issue whose health code has
-    /// cleared is not added.
+    /// A report's list of issues is refreshed less promptly than its health codes. So if an issue
+    /// has a health code but is not in this array, it has since cleared, and is not added.
     func merging(_ reported: [HealthIssue]) -> [HealthIssue] {
         var merged: [HealthIssue] = self
         var added: [HealthIssue] = []
@@ -78,7 +82,8 @@ extension [HealthIssue] {
                 added.append(issue)
             }
         }
-        // List the new issues before any about stalled replication, which they usually cause.
+        // Insert before the first replication stall or less urgent issue, because the new issues
+        // are usually its cause.
         let stall: Int? = firstIndex { $0.code.kind >= .stall && $0.code != .suspect }
         merged.insert(contentsOf: added, at: stall ?? count)
         return merged

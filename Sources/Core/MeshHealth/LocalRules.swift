@@ -5,7 +5,8 @@ internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshMembership
 
-/// Assesses the health of this server, from local facts as well as its own report.
+/// Assesses the health of this server, from local facts and from the health codes (such as
+/// `diskLow`) in the report that it gossips to its peers.
 struct LocalRules: Sendable {
     private static let unreadyLimit: Duration = .seconds(60)
 
@@ -17,7 +18,7 @@ struct LocalRules: Sendable {
     var health: ServerHealth {
         let faults = faults
         let canProgress: Bool = !faults.contains { $0.code.stopsWrites }
-        // Releases arrive as records, so a server that cannot write does not learn of newer ones.
+        // Content releases are announced in records, so a server that cannot write misses new ones.
         let channels: [ChannelHealth] = facts.content.channels(
             of: facts.own.id, canProgress: canProgress, upFor: nil, now: facts.now
         ).map { facts.content.overdue.contains($0.channel) ? $0.overdue : $0 }.map {
@@ -75,10 +76,10 @@ struct LocalRules: Sendable {
         return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missing)
     }
 
-    /// The network partition between this server's site and the centre, if there is one.
+    /// The issue to report if a network outage separates this server's site from the centre.
     ///
     /// - Parameters:
-    ///   - isStrict: whether a centre that has only just stopped responding counts.
+    ///   - includingSuspect: whether a centre that has only just stopped responding counts.
     ///   - subject: the server of this site that the issue names; this one by default.
     func partition(isStrict: Bool, of subject: String? = nil) -> HealthIssue? {
         guard !facts.own.isCentral else { return nil }
@@ -99,6 +100,7 @@ struct LocalRules: Sendable {
             ])
     }
 
+    /// An issue for each of `healthCodes` that is set in this server's own report.
     private func reported(_ healthCodes: ServerReport.HealthCode...) -> [HealthIssue] {
         let status = facts.own.status
         return healthCodes.filter { status.healthCodes.contains($0) }

@@ -5,7 +5,8 @@ internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshMembership
 
-/// Assesses another server, from its report and from what links and probes show.
+/// Assesses another server, from the health report that it gossips and from what links and probes
+/// show. A report has numeric health codes for common conditions, and a list of detailed issues.
 struct PeerRules: Sendable {
     /// A lag of up to this many records is no issue, because some are always in transit.
     private static let lagTolerance: UInt64 = 100
@@ -41,7 +42,7 @@ struct PeerRules: Sendable {
                 issues: server.isMember ? [HealthIssue(.notObserved, server.name)] : [],
                 channels: [], unproven: everything)
         }
-        // A locked server may have asked only its neighbour for the key.
+        // A locked server may have asked only a server of its site, which then reports the request.
         let observed: [HealthIssue] = shared.observations[server.name] ?? []
         let locks = locks(of: server).merging(observed.filter { $0.code == .locked })
         let status = corrected(server, isLocked: !locks.isEmpty)
@@ -53,6 +54,7 @@ struct PeerRules: Sendable {
             canProgress: status.state != .away && !reported.contains { $0.code.stopsWrites },
             upFor: status.inStateFor, now: facts.now
         ).map { late.contains($0.channel) ? $0.overdue : $0 }
+        // Collect the issues, the likely root cause first.
         var issues: [HealthIssue] = []
         if let reason = server.incompatibility, status.state == .away {
             issues.append(
@@ -82,6 +84,7 @@ struct PeerRules: Sendable {
             unproven: isProven ? [] : everything.subtracting([.link]))
     }
 
+    /// The server's status, adjusted where gossip alone would mislead the operator.
     private func corrected(_ server: ServerFacts, isLocked: Bool) -> ObservedServer {
         var status = server.status
         // A locked server connects briefly for each key request, so its time in the `away` state
@@ -154,6 +157,7 @@ struct PeerRules: Sendable {
         return status.lag == nil ? HealthIssue(.syncPending, server.name) : nil
     }
 
+    /// The issue of a server that does not respond. Its last reported problems may explain why.
     private func absence(of server: ObservedServer) -> HealthIssue? {
         switch server.state {
         case .suspect: return HealthIssue(.suspect, server.fullName)

@@ -5,18 +5,19 @@ package import MeshCore
 /// Detects that clients' requests are persistently refused or slow. It ignores short bursts and
 /// stray unauthenticated requests.
 ///
-/// A *tally* counts one interval's requests by *flow*: the reads or the writes of one client. A
-/// *fault* is one cause of failure in one flow, and its *episode* is its recent occurrences.
+/// Requests are counted in five-second intervals, separately for the reads and the writes of each
+/// token. For each kind of failure, such as "writes with token `app` get `forbidden`", the watch
+/// keeps the last six intervals in which it occurred. It raises an issue once it has all six and at
+/// least 10% of that traffic has failed since the first.
 package struct RequestWatch: Sendable {
-    /// A tally in which a fault occurred.
+    /// An interval in which one kind of failure occurred.
     private struct Sample {
         let time: Instant
         let failures: RequestTally.Failures
-        /// The flow's requests from this tally until the next sample.
+        /// All requests of the affected traffic, from this interval until the next sample.
         var requests: Int = 0
     }
 
-    /// The time that one tally covers.
     package static let interval: Duration = .seconds(5)
     package static let slowResponse: Duration = .milliseconds(2500)
     private static let samplesNeeded: Int = 6
@@ -46,6 +47,7 @@ package struct RequestWatch: Sendable {
         where episodes.count < limit || episodes[fault] != nil {
             episodes[fault, default: []].append(Sample(time: now, failures: failures))
         }
+        // Add this interval's requests to each newest sample, and forget failures that are over.
         for (fault, all) in episodes {
             var samples: [Sample] = all.suffix(Self.samplesNeeded)
             samples[samples.count - 1].requests += totals[fault.flow] ?? 0
@@ -54,8 +56,8 @@ package struct RequestWatch: Sendable {
         }
     }
 
-    /// A site with little traffic fails rarely, so the pause that ends an episode of failures
-    /// scales with the usual gap between them.
+    /// Whether the failures have paused for long enough. A site with little traffic fails rarely,
+    /// so the required pause scales with the usual gap between failures.
     private static func hasEnded(_ samples: [Sample], at now: Instant) -> Bool {
         guard let last = samples.last else { return true }
         guard samples.count == samplesNeeded else { return false }
@@ -65,7 +67,8 @@ package struct RequestWatch: Sendable {
         return now.since(last.time) > max(gaps.sorted()[gaps.count / 2] * 4, longest * 2)
     }
 
-    /// Returns an issue for each lasting cause, which names the first client that it affects.
+    /// Returns one issue for each lasting cause of failure, naming the first affected client. A
+    /// cause is an API error code, or nil for a slow response.
     func issues(of server: String, canTokensWrite: Bool) -> [HealthIssue] {
         var issues: [HealthIssue] = []
         func rank(_ fault: RequestTally.Fault) -> (String, Int, String) {
@@ -99,11 +102,11 @@ package struct RequestWatch: Sendable {
         return issues
     }
 
-    /// Unauthenticated hosts count as the site's own clients if they keep trying and outnumber the
-    /// hosts with a token.
+    /// Tells the site's own clients with a bad token from stray traffic. Unauthenticated hosts
+    /// count as real clients if they keep trying and outnumber the authenticated hosts.
     ///
-    /// A single host never counts, because the real clients may be using a neighbour. The exception
-    /// is a host with a revoked token, when the site has no token left that can write.
+    /// One host is not enough even if none is authenticated, because the real clients may be using
+    /// another server. It is enough if its token was revoked and no remaining token can write.
     private func areClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
         let attempts: [String: [String]] = Dictionary(grouping: samples.flatMap(\.failures.hosts)) {
             $0

@@ -19,13 +19,12 @@ package enum HealthState: String, Sendable {
 }
 
 package struct ServerHealth: Sendable {
-    /// The server's state, lag and last report, corrected by the findings of the health rules.
+    /// The server's state, lag and last report, as corrected by the health rules.
     package let status: ObservedServer
     /// The likely root cause comes first.
     package let issues: [HealthIssue]
     /// The state of the server's content channels; empty if the assessing server cannot see them.
     package let channels: [ChannelHealth]
-    /// The checks for which there is no recent evidence.
     let unproven: Set<HealthCheck>
 
     /// The worst state of its checks.

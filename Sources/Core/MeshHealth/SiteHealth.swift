@@ -7,9 +7,12 @@ package import MeshMembership
 package struct SiteHealth: Sendable {
     /// The state of a site, the worst first. Raw values are part of the API.
     ///
-    /// A site is `dark` if all its servers are unreachable, and `partly` if some are. It is
-    /// `troubled` if it has a fault, `behind` if replication has stalled, and `well` if it is
-    /// healthy.
+    /// - `dark`: offline, as all of its servers are unreachable.
+    /// - `partly`: partly offline, as some are.
+    /// - `troubled`: online, but with a fault.
+    /// - `behind`: replication has stalled.
+    /// - `unknown`: recent evidence is missing.
+    /// - `well`: healthy.
     package enum Verdict: String, CaseIterable, Sendable {
         case dark, partly, troubled, behind, unknown, well
     }
@@ -20,17 +23,18 @@ package struct SiteHealth: Sendable {
     /// The most urgent first.
     package let issues: [HealthIssue]
     package let verdict: Verdict
-    /// How long it has been `dark` or `partly`; nil otherwise.
+    /// How long it has been wholly or partly offline; nil if it is online.
     package let inVerdictFor: Duration?
 
-    /// - Parameter notices: issues about servers of the site that are not its members.
+    /// - Parameter extraIssues: issues beyond those in `members`, such as a failing connector or a
+    ///   new server that awaits approval.
     init(_ site: String, _ members: [ServerHealth], notices: [HealthIssue]) {
         self.site = site
         let members = members.sorted { $0.status.name < $1.status.name }
         servers = members.map(\.status)
         var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
         let unreachable = servers.filter { $0.state == .away }
-        // A site without servers counts as offline only if its last server was revoked.
+        // A site without servers is offline only if its last server was revoked (`siteVacant`).
         let isClosed: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
         if unreachable.count == servers.count, !isClosed {
             (verdict, inVerdictFor) = (.dark, unreachable.compactMap(\.inStateFor).min())

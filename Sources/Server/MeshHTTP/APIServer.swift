@@ -99,7 +99,7 @@ public struct APIConfiguration: Sendable {
 ///
 /// Each listener has an `APIHandler`. Before it reads a body, it authenticates the client
 /// (`Gatekeeper`), applies `APILimits`, finds the route (`RouteTable`) and checks its permission.
-/// The request then runs in one of the `Resources`, or `PartitionRouter` sends it to the central
+/// The request then runs in one of the `Resources`, or `ShardRequestRouter` sends it to the central
 /// server that has the data. Every error becomes a problem document (RFC 9457).
 public struct APIServer: Sendable {
     private let node: MeshNode

@@ -38,9 +38,9 @@ struct URLCheck: Sendable {
         guard let listen: Address = own.listen else { return nil }
         let urls: [String] = own.urls
         if urls.isEmpty {
-            // Listening only on loopback is a fault if this server replaces another, some server of
-            // its site advertises a reachable address, and the operator has probably forgotten to
-            // set `http.listen`.
+            // This server listens only on loopback. The operator has probably forgotten
+            // `http.listen` if it is unset, this server replaces an earlier one, and the site
+            // advertises an address to clients on other hosts.
             guard !configuration.isListenExplicit,
                 try site.urls().compactMap(Self.address).contains(where: {
                     OwnAddresses.isReachable($0.bareHost)
@@ -49,12 +49,15 @@ struct URLCheck: Sendable {
             else { return nil }
             return (own.url(of: listen.bareHost), "loopback")
         }
+        // The site's virtual IP moves between its servers. Clients reach it directly or by a
+        // configured host name (`configuration.hosts`), so the certificate must cover one of those.
         if let shared: String = own.shared, tls != nil {
             guard (configuration.hosts + [shared]).contains(where: certificateCovers) else {
                 return (own.url(of: shared), "certificate")
             }
             if configuration.urls.isEmpty { return nil }
         }
+        // Check the URLs. If the operator configured none, they are derived from the interfaces.
         var failures: [Failure] = []
         for url in urls {
             if let cause = try await cause(at: url, listen: listen) {
@@ -90,6 +93,7 @@ struct URLCheck: Sendable {
         {
             return "not_listening"
         }
+        // Another port suggests a proxy, as does HTTPS on another host if this server has no TLS.
         guard address.port == listen.port, isOwn || !isSecure || tls != nil else { return nil }
         // A proxy on this host may have the same port on another address.
         if isOwn, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }

@@ -9,8 +9,9 @@ internal import MeshStore
 
 /// The status record that `meshbridge` writes for one of its connectors to an external system.
 ///
-/// A bridge may use any per-site register namespace. Outside the default one, a record counts only
-/// if its value repeats the names in its key.
+/// A bridge can be configured to write its status to any namespace of per-site registers, where an
+/// application's key could look like a status key. So outside the default namespace, a record
+/// counts only if its value repeats the bridge and connector names from its key.
 struct ConnectorRecord: Sendable {
     private struct Names: Decodable {
         let bridge: String
@@ -21,13 +22,14 @@ struct ConnectorRecord: Sendable {
         let namespaces: [String]
     }
 
-    /// The most statuses per scope. To make an excess visible, the next is reported as unreadable.
+    /// The most statuses read per scope. A 257th is shown as unreadable, to reveal the excess.
     private static let countMax: Int = 256
     /// A namespace is skipped if this many of its first records are not connector statuses.
     private static let foreignMax: Int = 4
 
     let bridge: String
     let connector: String
+    /// Whether a second process with the same bridge name wrote it (key `secondaryStatus`).
     var isSecondary: Bool = false
     /// This is nil if the value is malformed.
     var status: ConnectorStatus?
@@ -42,7 +44,7 @@ struct ConnectorRecord: Sendable {
         }.namespaces
     }
 
-    /// Blocks on the disk.
+    /// Reads the connector statuses of a scope. Blocks on the disk.
     static func all(in scope: Scope, of store: StoreReader) throws -> [ConnectorRecord] {
         let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
         let prefix: [UInt8] = Array(ConnectorKeys.statusPrefix.utf8)

@@ -5,7 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Tracks the uploads in progress, to limit them and to keep the collector away from them.
+/// Tracks the file uploads in progress, for three purposes: to limit their number, to serialise
+/// uploads to one key, and to protect their chunks from the garbage collector (`FileCollector`).
+///
+/// A `FileCopy` identifies the chunks of one upload attempt. They look like garbage until the
+/// upload ends by writing the record that refers to them.
 final class ActiveUploads: Sendable {
     static let countMax: Int = 16
     private static let pollInterval: Duration = .milliseconds(20)
@@ -14,7 +18,6 @@ final class ActiveUploads: Sendable {
     private let keys = Mutex<Set<KeyName>>([])
     private let copies = Mutex<Set<FileCopy>>([])
 
-    /// Call `leave` after this has succeeded.
     func enter() throws(MeshError) {
         let isAdmitted: Bool = count.withLock { count in
             guard count < Self.countMax else { return false }
@@ -41,6 +44,6 @@ final class ActiveUploads: Sendable {
 
     func end(_ copy: FileCopy) { copies.withLock { _ = $0.remove(copy) } }
 
-    /// The uploads whose head (the record that makes a file visible) this process may still write.
+    /// The uploads that this process may still complete. The garbage collector must skip them.
     var unfinished: Set<FileCopy> { copies.withLock { $0 } }
 }

@@ -11,16 +11,19 @@ internal import MeshTrust
 
 /// The garbage collector for files. It runs on a reader thread.
 ///
-/// A file is a *head* record that refers to a *copy* of its content: a marker record and chunk
-/// records. The collector deletes *orphans* (copies without a head) after a grace period. It also
-/// recovers the content of *bare heads* (heads without a copy). Those appear when the server that
-/// deleted or replaced a file is revoked, which brings the old head back.
+/// A file is a *head* record that points to a *copy* of its content. A copy consists of chunk
+/// records, and of one marker record by which the collector finds it. Each round looks for:
+///
+/// - Orphans: copies that no head points to, as after a failed upload or a deletion. They are
+///   deleted after a grace period.
+/// - Heads without content. Revoking a server undoes its writes, so a file that it deleted or
+///   replaced comes back, although its copy may be deleted. The collector restores that content.
 struct FileCollector: Sendable {
     /// What a round has left to do in a scope, and when it first saw each copy in that state.
     private struct PendingCopies {
         var orphans: [FileCopy: Instant] = [:]
         var bareHeads: [FileCopy: Instant] = [:]
-        /// The feed position before the last round, if that round left nothing to do.
+        /// The change-feed position before the last round, if that round left nothing to do.
         var settledAt: FeedPosition?
     }
 
@@ -40,6 +43,7 @@ struct FileCollector: Sendable {
         var wasMissing: Bool = false
         var centreSince: Instant?
         await scheduler.run(every: grace / 2, .throttled(factor: 20, limit: grace * 6)) {
+            // A new or restored database may lack heads until it has caught up with a peer.
             guard !store.accessScopes.isNewOrRestored else { return }
             let node = await engine.snapshot()
             centreSince = hasCentre(node) ? centreSince ?? node.at : nil
@@ -48,7 +52,7 @@ struct FileCollector: Sendable {
             let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
                 let last: PendingCopies = earlier[scope] ?? PendingCopies()
-                // If the sweep is skipped, bare heads stay reported and orphans' timers restart.
+                // A skipped sweep keeps missing content reported, and restarts the orphans' timers.
                 pending[scope] = PendingCopies(bareHeads: last.bareHeads)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
@@ -78,6 +82,7 @@ struct FileCollector: Sendable {
         }
     }
 
+    /// Runs one round over a scope, and returns what is left for later rounds.
     private func sweep(
         _ scope: Scope, _ earlier: PendingCopies, node: NodeSnapshot, online: Duration
     ) async throws -> PendingCopies {
@@ -118,11 +123,11 @@ struct FileCollector: Sendable {
         return waiting
     }
 
-    /// Restores a bare head's content. The server that deleted the copy does so first. Others wait
-    /// longer, because they may merely lack the head's tombstone. All wait for a sync with the
-    /// centre, because a new copy would escape an erasure that has not arrived yet.
+    /// Restores a head's missing content as a new copy, once that is safe.
     ///
-    /// - Parameter online: How long every round has found a central server alive.
+    /// The server that deleted the copy goes first. Others wait longer, because they may merely
+    /// lack the head's tombstone. All wait for a sync with the centre, because an order to erase
+    /// the file may be on its way, and would not cover a copy written now.
     private func recover(
         _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot,
         online: Duration
@@ -157,7 +162,7 @@ struct FileCollector: Sendable {
             hasSynced: hasSynced(with: member?.site ?? store.site, since: since, node: node))
     }
 
-    /// Whether any head from that site would have arrived, through its servers or the centre.
+    /// Whether a head written at `site` before `since` would have arrived here by now.
     private func hasSynced(with site: String, since: Instant, node: NodeSnapshot) -> Bool {
         let others: [Member] = node.members.values.filter {
             $0.node != store.author.node && $0.state != .left && $0.state != .revoked

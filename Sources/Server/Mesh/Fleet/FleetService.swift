@@ -9,7 +9,11 @@ internal import MeshReplication
 internal import MeshStore
 package import MeshTrust
 
-/// Reports on a node's health, its peers and their sites.
+/// Reports on the health of the fleet: this node, the other servers and their sites.
+///
+/// It takes a `HealthSnapshot` and converts it to API responses (`…View`). Some of their JSON names
+/// need a gloss: `holes` counts corrupt records, `trouble` lists issues as text, `strangers` are
+/// rejected hosts, and `life` is the writer generation of a log.
 ///
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
@@ -82,7 +86,7 @@ public struct FleetService: Sendable {
         return view
     }
 
-    /// The known servers of one site, or else all that this server observes.
+    /// The known servers of one site, or else all that send their health reports to this server.
     package func peers(of site: String? = nil) async throws -> PeersView {
         let survey = try await survey()
         let assessment = survey.assessment
@@ -101,7 +105,7 @@ public struct FleetService: Sendable {
         return view
     }
 
-    /// The observed sites, the worst first.
+    /// The sites that send their health reports to this server, the worst first.
     package func sites() async throws -> SitesView {
         SitesView(
             node: store.fleet.certificate.ticket.node,

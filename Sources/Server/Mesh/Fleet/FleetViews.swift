@@ -8,6 +8,10 @@ internal import MeshHealth
 internal import MeshMembership
 internal import MeshTrust
 
+// Converts the results of the health assessment to the API's response types (`…View`). In the API,
+// `trouble` means health issues, `inStep` means in sync, and an address's `rung` is how it was
+// discovered, such as from a seed list or by multicast.
+
 extension [HealthIssue] {
     var views: [IssueView] { map { HealthText($0).view } }
 }
@@ -103,6 +107,7 @@ extension AddressView {
 }
 
 extension WhyView {
+    /// The response of `/v1/why`, which gives the reason why `subject` is or is not in sync.
     init(_ subject: String, _ cause: HealthIssue, addresses: [AddressView] = []) {
         // The API's codes must stay stable, so several issue codes map to each of them.
         let code: StableCode<WhyView> =

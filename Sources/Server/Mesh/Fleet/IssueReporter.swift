@@ -6,7 +6,7 @@ internal import MeshMembership
 internal import MeshStore
 internal import MeshTrust
 
-/// Assesses this server periodically, and gives the engine the issues for its report.
+/// Assesses this server periodically, and gives the engine the issues to gossip to its peers.
 struct IssueReporter: Sendable {
     private static let interval: Duration = .seconds(5)
 
@@ -28,6 +28,7 @@ struct IssueReporter: Sendable {
         let near: [Certificate] = stored.certificates.filter {
             $0.ticket.isCentral || $0.ticket.site == own.site
         }
+        // Only other central servers show a central server's issues, so a lone one has no audience.
         if own.isCentral, near.count < 2 { return [] }
         let survey: HealthSurvey = await HealthSurvey(
             surveyor, stored: stored, current: content, certificates: near)

@@ -129,6 +129,7 @@ private struct NodeMetrics {
         ]
     }
 
+    /// A channel is a series of file releases. One is "open" once it is rolled out to this server.
     private func content(_ channels: [ChannelHealth]) -> [Metric] {
         [
             .gauge("content_channels", "Known content channels.", value: channels.count),
@@ -208,6 +209,8 @@ private struct NodeMetrics {
                 "undo_dropped_total", "Superseded records that a revocation can no longer restore.",
                 counts.undoDropped
             ),
+            // A server can have several logs from earlier runs. A "seal" is a commit that lists
+            // where they end, so that they can be deleted.
             (
                 "store_seals_total", "Lineages of earlier starts that were sealed.",
                 counts.summarised
@@ -223,6 +226,7 @@ private struct NodeMetrics {
                 counts.resigned
             ),
             ("store_waiting_total", "Commits that waited for a dependency.", counts.waiting),
+            // "Rights" are the amount by which one server may decrement a bounded counter.
             (
                 "store_transfers_total", "Transfers of counter rights to another server.",
                 counts.transferred

@@ -6,11 +6,13 @@ internal import MeshMembership
 internal import MeshTrust
 
 extension FleetService {
-    /// The sites of this shard of the centre that may hold records which this server lacks.
+    /// The sites that are offline or slow to deliver their records, so that a query across all
+    /// sites may miss recent writes. Covers only the sites served by this shard of the centre.
     package func staleSites(in partitions: PartitionService) async throws -> StaleSites {
         let central: Set<String> = Set(partitions.map.partitions.map(\.site))
         let sites: [StaleSites.Site] = try await survey().assessment.sites
             .filter {
+                // Each shard is itself a site. Keep this shard and the edge sites that it serves.
                 central.contains($0.site) ? $0.site == partitions.home : partitions.serves($0.site)
             }
             .compactMap { StaleSites.Site($0) }
@@ -19,7 +21,7 @@ extension FleetService {
 }
 
 extension StaleSites.Site {
-    /// Nil if the site delivers its records, or has no server that could hold any.
+    /// Nil if the site delivers its records, or has no server that could store any.
     fileprivate init?(_ health: SiteHealth) {
         guard !health.servers.isEmpty else { return nil }
         let unsent: PendingRecords? = health.unsent

@@ -14,7 +14,7 @@ final class EngineHandle: Sendable {
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
         case purgeEvidence(CheckedContinuation<PurgeEvidence, Never>)
         case neighbours(CheckedContinuation<Neighbours, Never>)
-        /// Asks the loop to pass the current membership to `ContentQueue` and `PartitionService`.
+        /// Asks the loop to pass the current membership to `ContentQueue` and `ShardService`.
         case publishMembership
     }
 

@@ -48,7 +48,7 @@ struct MemberRecord: Codable, Sendable {
     }
 }
 
-/// Takes over from a central server that is leaving: responds to its `PartitionHandOver`.
+/// Takes over from a central server that is leaving: responds to its `ShardHandOver`.
 struct HandOverReceiver: Sendable {
     let store: StoreReader
     let engine: EngineHandle

@@ -17,7 +17,6 @@ package struct DiskAccess: Sendable {
     /// The error for any change while the disk is stalled or read-only.
     package var refusal: MeshError? { store.suspension.map { MeshError($0) } }
 
-    /// The requests that may be waiting for the disk.
     package var waiters: DiskWaiters { monitor.waiters }
 
     /// Runs service calls from memory alone, as an event loop must.

@@ -11,8 +11,11 @@ internal import Synchronization
 /// the device exchanges for a read-only session token. Every method may read the database.
 ///
 /// A code exists only in this server's memory. If it were replicated, each server could accept it
-/// once. A session's *parent* is the token that requested the pairing. The last grant (permission)
-/// of a session token is a `SessionMark`, which allows nothing, so a `SessionView` omits it.
+/// once. Until it is redeemed, `SessionTerms` keep the name, permissions and expiry of its session.
+///
+/// A session is stored as an ordinary token, with one dummy permission appended (`SessionMark`).
+/// That entry records the *parent*, the token that requested the pairing, and whether the browser
+/// may store the session. Responses hide it with `dropLast()`.
 package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
     private static let linkSecondsMax: Int = 900
@@ -112,6 +115,7 @@ package final class PairingService: Sendable {
         access.operatorRight == .write || (parentKey != nil && parentKey == access.appToken?.key)
     }
 
+    /// A nil site means this server's default site.
     private func current(of site: String?) throws -> [AppToken] {
         try tokens.all(of: try registry.resolve(site)).map(\.token)
             .filter { $0.isValid(at: store.milliseconds) }

@@ -71,7 +71,7 @@ package struct TLSDirectory: Sendable {
                 certificates: try records.certificates(of: member.node).map { Data($0) },
                 hasHttpsUrl: try records.advertisesHTTPS(member.node))
         }
-        // The partitions of a centre may share its certificate.
+        // The shards of a centre may share its certificate.
         let appSite: String = view.centre ?? records.site
         if let (ticket, time) = revoked.last(where: { $0.ticket.appSite == appSite }) {
             view.lastRevocation = .init(server: "\(ticket.site)/\(ticket.node)", createdMs: time)

@@ -10,7 +10,8 @@ internal import NIOHTTP1
 
 /// Reports applications' requests to the `ClientMonitor`, which detects failing or slow clients.
 struct ClientObserver: Sendable {
-    /// Errors that do not count as failures, because a working application expects them.
+    /// Errors that do not count as failures, because a working application expects them. For
+    /// example, `floor` only says that a bounded counter would drop below zero.
     private static let expectedErrors: Set<ErrorCode?> = [
         .notFound, .unknownContent, .floor, .ambiguous, .preconditionFailed, .cursorGone,
         // These have a health issue of their own.
@@ -22,7 +23,6 @@ struct ClientObserver: Sendable {
 
     let monitor: ClientMonitor
     var access: Access = .anonymous
-    /// Who sent the request if it was not authenticated.
     var rejected: ClientMonitor.Caller = .unauthenticated
 
     /// The caller to report; nil for a person at the console, who is not monitored.
@@ -34,6 +34,8 @@ struct ClientObserver: Sendable {
         }
     }
 
+    /// Counts a response from the cache. To keep that path fast, each connection accumulates its
+    /// hits and reports them once per monitoring period.
     func observeCacheHit(of peer: Peer) {
         guard let count = peer.countReplay(in: monitor.period), access != .anonymous, let caller
         else {
@@ -75,6 +77,7 @@ struct ClientObserver: Sendable {
             guard isInteractive || path[0] == "content" || Self.bulkPaths.contains(path[1])
             else { return nil }
         } else {
+            // Slowness counts only for small requests that did not ask to wait, as for replication.
             guard isInteractive, !response.hasWaited, request.body.count < Self.bulkBytes,
                 request.parameter("ack") ?? "local" == "local"
             else { return nil }

@@ -2,7 +2,8 @@
 
 internal import MeshHTTPServer
 
-/// Which shards of the centre serve a route. Each shard (partition) owns a hash range of sites.
+/// Says for an API route which shard of the centre handles a request. Each shard owns a hash range
+/// of sites, and a client may send its request to any shard.
 ///
 /// Except with `local`, `replicated` and `feed`, a request that names a site in its parameter
 /// `site` or in its body goes to the shard that owns that site.
@@ -10,38 +11,39 @@ enum Placement: Sendable {
     /// The default: this server responds if the request names no site. The response is marked as
     /// partial unless every shard stores all of the requested namespaces.
     case partial
-    /// Like `partial`, but only the handler can tell which namespaces it reads. It must refuse or
-    /// mark a result that `Call.omission` affects.
+    /// Like `partial`, but only the handler can tell which namespaces it reads (`/v1/sql`). If the
+    /// result would include `Call.omittedSites`, the handler must refuse or mark it as partial.
     case checkedByHandler
-    /// This server, which is the route's only subject. Other shards may not forward the request.
+    /// The request is about the receiving server itself (`/v1/status`), and is never forwarded.
     case local
-    /// This server, or a server of the shard that the request selects.
+    /// This server responds, unless the client selects a shard with the header `Mesh-Partition`.
     case selected
-    /// This server, because every shard has the data. Other shards may not forward the request.
+    /// Every shard has the data (`/v1/namespaces`), so the request is never forwarded.
     case replicated
     /// This server responds for its default site if the request names none. The site `*` acts like
     /// `partial`.
     case site
-    /// The shard that owns the site of the scope in the path.
+    /// The path names a scope, such as `orders@site/s12`. The shard that owns its site responds.
     case scope
-    /// The shard that owns the site of the server in the path. For a central server, the receiving
-    /// server responds itself, so that a central server can be revoked while it is down.
+    /// The path names a server (`/v1/certificates/s12/a`), and the shard that owns its site
+    /// responds. A request about a central server is not forwarded, so that such a server can be
+    /// revoked while it is down.
     case server
-    /// Like `server`, but without the exception for central servers. An inquiry is a remote
-    /// diagnostic request, which travels as a record of the target server's site.
+    /// The path names a server, and the request goes to the shard that owns its site even if the
+    /// server is central. `/v1/ask` needs this, because its query travels as a record of that site.
     case inquiry
-    /// Like `inquiry` for `SITE/NAME`. A bare name is a server of this site, and is handled here.
+    /// `SITE/NAME` in the path goes to the shard that owns the site. A bare name is handled here.
     case inquiryOrNeighbour
-    /// Like `server`, but the path may also name a namespace or an address.
+    /// For `/v1/why`: like `server`, but the path may also name a scope, namespace or address.
     case diagnosis
-    /// The owner of the server that the revocation in the body names.
+    /// The body revokes a server. The shard that owns the server's site responds.
     case revocation
-    /// The owner of the site in the scope of the erasure in the body.
+    /// The body orders records to be erased. The shard that owns their site responds.
     case erasure
-    /// Without a site, all shards, with their responses merged. The router marks the result
-    /// as partial if one of them does not respond.
+    /// If the request names no site, it goes to all shards and the closure merges their responses.
+    /// The result is marked as partial if a shard does not respond.
     case gathered(@Sendable (ScatterGather) async throws -> Response)
-    /// All shards, each for its own range of a paged feed.
+    /// Each shard contributes the changes of its own sites to one paged feed (`/v1/changes`).
     case feed(@Sendable (FleetFeed) async throws -> Response)
 
     var isLocal: Bool {

@@ -8,7 +8,7 @@ internal import MeshTrust
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Sends a request to every shard (partition) of the centre and merges the responses. Each shard
+/// Sends a request to every shard of the centre and merges the responses. Each shard
 /// owns a hash range of sites.
 struct ScatterGather: Sendable {
     struct Parts<View: Sendable> {
@@ -24,7 +24,7 @@ struct ScatterGather: Sendable {
             }
         }
 
-        /// Throws if a partition did not respond. Use it where an incomplete result would do harm.
+        /// Throws if a shard did not respond. Use it where an incomplete result would do harm.
         func requireComplete() throws {
             if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
         }
@@ -42,7 +42,7 @@ struct ScatterGather: Sendable {
     let forwarder: ShardForwarder
     private let gaps: Gaps = Gaps()
 
-    /// Runs `merge`, and marks its response as partial if a partition did not respond.
+    /// Runs `merge`, and marks its response as partial if a shard did not respond.
     static func response(
         to call: Call, _ forwarder: ShardForwarder, merge: (ScatterGather) async throws -> Response
     ) async throws -> Response {

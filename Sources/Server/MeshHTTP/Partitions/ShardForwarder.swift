@@ -10,7 +10,7 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Forwards client requests between the shards (partitions) of the centre over their peer links,
+/// Forwards client requests between the shards of the centre over their peer links,
 /// and serves those that arrive. The article `LinkProtocol` specifies the messages.
 struct ShardForwarder: Sendable {
     static let topic = "http"

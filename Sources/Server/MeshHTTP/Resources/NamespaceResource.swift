@@ -7,7 +7,8 @@ internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Namespace policies, their scopes and signed exports.
+/// The API routes that list, define and export namespaces. A namespace is defined by a signed
+/// policy, and its records are divided into scopes, such as one for each site.
 struct NamespaceResource: Sendable {
     let service: Namespaces
     let freshness: SiteFreshness
@@ -31,7 +32,8 @@ struct NamespaceResource: Sendable {
         return response
     }
 
-    /// The first line repeats the warnings, because a saved export has no headers.
+    /// Streams a namespace as NDJSON. The export may omit the sites of other shards, or lack recent
+    /// writes of offline sites. A saved file has no HTTP headers, so its first line says so too.
     func export(_ call: Call) async throws -> Response {
         let stale: StaleSites = try await freshness.staleSites(of: [call.name], as: call.access)
         var notes: [String: String] = [:]

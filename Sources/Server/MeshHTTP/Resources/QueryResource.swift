@@ -7,7 +7,10 @@ internal import MeshQuery
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Queries, as filters in the URL of a list or as JSON, and their live results.
+/// The API routes for queries, given as URL filters (`?price=lt.4000`) or as a JSON body.
+///
+/// A client that accepts server-sent events gets a live result. The event `answer` carries a full
+/// result. `enter`, `change` and `leave` each edit one row, and `place` is the row's index.
 struct QueryResource: Sendable {
     static let parameters = QueryParameters.queryNames
     static let listParameters = QueryParameters.listNames
@@ -16,11 +19,14 @@ struct QueryResource: Sendable {
     let feeds: Quota
     let freshness: SiteFreshness
 
-    /// Runs the query in the URL of a list, or `list` if there is none.
+    /// Handles `GET /v1/records/NAMESPACE`: runs a query if the URL has filters or query options,
+    /// and otherwise calls `list` for a plain listing in key order.
     func find(_ call: Call, orList list: @escaping @Sendable () throws -> HandlerResult) throws
         -> HandlerResult
     {
         let parameters = try call.request.parameters()
+        // `site=lt.vilnius` is a filter only if `site` is an indexed field. Reading the index
+        // definition blocks, so first rule out filters by their syntax alone.
         let isPlain = parameters.allSatisfy {
             Self.listParameters.contains($0.name) && !QueryParameters.resemblesFilter($0)
         }

@@ -10,7 +10,7 @@ internal import NIOHTTP1
 /// write is an error. Other unsupported headers only cause a warning, because HTTP lets a server
 /// ignore them, and browsers and released clients send them routinely.
 enum HeaderCheck {
-    /// `Audit` and `PartitionRouter` honour these headers for all routes.
+    /// `Audit` and `ShardRequestRouter` honour these headers for all routes.
     private static let universal: [FieldName] = [
         FieldName("Mesh-Audit"), FieldName("Mesh-Partition"),
     ]

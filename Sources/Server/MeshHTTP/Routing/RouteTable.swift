@@ -63,7 +63,6 @@ struct MethodRefused: Error {
     let method: HTTPMethod
     let allowed: [HTTPMethod]
 
-    /// The header `Allow`.
     var allow: String { Set(allowed.map(\.rawValue)).sorted().joined(separator: ", ") }
 
     var problem: Problem {

@@ -2,7 +2,10 @@
 
 internal import MeshAPI
 
-/// The schemas of the responses that operators and monitoring tools read.
+/// The OpenAPI schemas of the responses that operators and monitoring tools read.
+///
+/// The field `trouble` always lists health issues: as lines of text in `Status` and `Peers`, as
+/// codes in `Peer`, and as objects in `Site`.
 enum FleetSchemas {
     static let status: Schema = {
         let scope: Schema = .object(
@@ -27,6 +30,7 @@ enum FleetSchemas {
                     "addresses": .list(address, "Dialled addresses."), "trouble": lines,
                 ],
                 optional: unsent.merging([
+                    // If the centre is sharded, its applications see all shards as this one site.
                     "centre": .text("On a shard: the site of its applications."),
                     "gateway": .text("The server that links this site to others."),
                     "clock_offset_seconds": .real(
@@ -65,6 +69,7 @@ enum FleetSchemas {
                     "report_seconds": .real("The age of its last health report."),
                     "trouble": .texts("The issue codes in that report."),
                     "disk_free_bytes": .count("Free space on its disk."),
+                    // `2/3` means that two of the server's three content channels are up to date.
                     "content": .text("`ok`, `failed`, or current channels of all, such as `2/3`."),
                     "last_sync_seconds": .real("Seconds since both were found in sync."),
                     "clock_offset_seconds": .real("How far its clock is ahead of this host's."),
@@ -91,6 +96,7 @@ enum FleetSchemas {
             .object(
                 required: [
                     "site": .text("The site's name."),
+                    // In order: offline, partly offline, faulty, lagging, no recent data, healthy.
                     "state": .text("`dark`, `partly`, `troubled`, `behind`, `unknown` or `well`."),
                     "servers": .count("Its servers."), "alive": .count("Its reachable servers."),
                     "versions": .texts("The versions of meshd there."),
@@ -108,6 +114,7 @@ enum FleetSchemas {
         .versioned(
             required: [
                 "subject": .text("What was diagnosed."),
+                // `in_step` means in sync, and `relayed` means reached through another server.
                 "code": .text("The cause. Only `in_step` and `relayed` are healthy."),
                 "detail": .text("The cause in English."),
                 "addresses": .list(address, "The addresses that were tried."),
@@ -215,6 +222,7 @@ enum FleetSchemas {
         .object(
             required: [
                 "address": .text("HOST:PORT."),
+                // In order: configured, multicast, saved from an earlier link, or gossiped.
                 "rung": .text("Its source: `seed`, `beacon`, `remembered` or `told`."),
                 "dials": .count("Connection attempts."),
                 "failures": .count("Consecutive failures."),

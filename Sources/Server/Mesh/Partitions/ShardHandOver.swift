@@ -5,12 +5,12 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Lets a server of a sharded centre leave once other partitions (shards), its successors, together
+/// Lets a server of a sharded centre leave once other shards, its successors, together
 /// hold all of its data.
 ///
 /// Under load two servers' digests are hardly ever equal, so log lengths are compared instead. This
 /// server stops taking writes and notes the lengths of its logs. It then waits until each scope has
-/// a successor whose logs are at least that long. A partition is addressed by its site name.
+/// a successor whose logs are at least that long. A shard is addressed by its site name.
 struct PartitionHandOver {
     /// The limit for each of the two waits. Both fit into the default timeout of `meshctl`.
     private static let timeout = Duration.seconds(20)
@@ -22,7 +22,7 @@ struct PartitionHandOver {
     let engine: EngineHandle
     let service: PartitionService
 
-    /// - Returns: the names of the partitions that took over.
+    /// - Returns: the names of the shards that took over.
     func run() async throws -> [String] {
         let candidates = try findCandidates()
         // The first pass runs while this server still serves sites and applications.

@@ -15,10 +15,12 @@ extension PartitionService {
     }
 }
 
-/// Lists the partitions (shards of the centre, each serving a hash range of sites), and finds
-/// servers in them. Every method reads the database.
+/// Lists the shards of the centre, and finds servers in them. Every method reads the database.
+///
+/// A shard ("partition" in the API) is a site of central servers that serves a hash range of the
+/// edge sites. Its site name is also its shard name.
 package struct PartitionDirectory: Sendable {
-    /// The first wire version whose servers accept range grants.
+    /// The first protocol version that accepts certificates for a hash range of sites.
     private static let wireVersion: UInt8 = 3
 
     package struct Match: Codable, Sendable {
@@ -53,6 +55,7 @@ package struct PartitionDirectory: Sendable {
                 let tickets = survey.servers.filter { partition.servers.contains($0.facts.id) }
                     .map(\.certificate.ticket)
                 let load = try? loads[partition.site]?.get()
+                // A new shard owns no range while it is copying ("filling") from an older one.
                 let isServing = !map.isPartitioned || !map.ranges(ownedBy: partition.site).isEmpty
                 return PartitionView(
                     partition: partition.site, range: partition.range.description,
@@ -87,12 +90,14 @@ package struct PartitionDirectory: Sendable {
                 .reduce(0) { try $0 + store.liveCount(in: $1) })
     }
 
-    /// Finds a server in any partition by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
+    /// Finds a server in any shard by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
     ///
-    /// - Returns: nil if no partition knows it.
-    /// - Throws: if the name fits several servers, or might fit one in an unavailable partition.
+    /// - Returns: nil if no shard knows it.
+    /// - Throws: if the name fits several servers, or might fit one in an unavailable shard.
     package func locate(_ name: String) async throws -> Match? {
         var matches = try await servers(named: name).filter(\.isCentral)
+        // Every shard knows the central servers. A match by `SITE/NAME` or by identity is final,
+        // but a bare name may also belong to a server in another shard.
         if !matches.isEmpty, name.contains("/") || matches[0].node != name { return matches[0] }
         let (found, missing) = await service.gather { site -> [Match] in
             site == service.home
@@ -100,6 +105,7 @@ package struct PartitionDirectory: Sendable {
                 : try await service.request(.locate, name, at: site)
         }
         let map = service.map
+        // For an edge server, trust only the shard that owns its site.
         for (site, list) in found.sorted(by: { $0.key < $1.key }) {
             matches += list.filter { !$0.isCentral && map.share(of: $0.site).owner == site }
         }
@@ -110,6 +116,7 @@ package struct PartitionDirectory: Sendable {
                 .ambiguous,
                 "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
         }
+        // An unavailable shard matters if nothing matched, or if only a bare name did.
         if let gap = missing.first, matches.first.map({ $0.node == name }) ?? true {
             throw Problem(
                 .partitionUnavailable,
@@ -126,7 +133,7 @@ package struct PartitionDirectory: Sendable {
         }
     }
 
-    /// Whether a namespace has records per site, so that one partition holds only part of it.
+    /// Whether a namespace may have records per site, so that one shard stores only part of it.
     package func isPerSite(_ namespace: String) throws -> Bool {
         try store.policies.current(of: namespace).map { $0.audience == .site } ?? true
     }

@@ -5,7 +5,7 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import MeshTrust
 
-/// The sites that a partial response leaves out, because the shards (partitions) of the centre that
+/// The sites that a partial response leaves out, because the shards of the centre that
 /// own them were unavailable or were not asked.
 struct Omission: Sendable {
     let missing: [MissingRange]

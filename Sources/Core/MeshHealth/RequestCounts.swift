@@ -22,7 +22,7 @@ package struct RequestTally: Sendable {
 
     struct Fault: Hashable {
         let flow: Flow
-        /// Nil stands for a slow response.
+        /// The API error code; nil for a slow response.
         let cause: String?
     }
 
@@ -49,7 +49,7 @@ package struct RequestTally: Sendable {
         requests[sender, default: 0] += times
     }
 
-    /// Notes that a counted request was refused or, without a cause, slow.
+    /// Records that an already counted request failed: it was refused, or slow if `cause` is nil.
     package mutating func fail(
         _ flow: Flow, from host: String, cause: String?, token: String?, namespace: String?
     ) {

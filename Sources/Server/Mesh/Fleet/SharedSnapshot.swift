@@ -3,7 +3,7 @@
 internal import MeshStore
 internal import Synchronization
 
-/// Computes one `HealthSurvey` on first use, and shares it between all callers.
+/// Computes one `HealthSnapshot` on first use, and shares it between all callers.
 final class SharedSurvey: Sendable {
     private let surveyor: HealthSurveyor
     private let task = Mutex<Task<HealthSurvey, any Error>?>(nil)

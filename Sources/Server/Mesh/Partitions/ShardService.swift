@@ -10,16 +10,15 @@ internal import Synchronization
 
 private final class PartitionState: Sendable {
     let relay = Relay()
-    /// The engine's latest partition map, and the gateway: the server that links to other sites.
+    /// The engine's latest shard map, and the gateway: the server that links to other sites.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
     let isSharded = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
 }
 
-/// Remote calls between partitions. A partition is a shard of the centre that serves a hash range
-/// of sites, not a network outage.
+/// Remote calls between the shards of the centre. Each shard serves a hash range of sites.
 package struct PartitionService: Sendable {
-    /// How long `gather` waits for another partition.
+    /// How long `gather` waits for another shard.
     private static let timeout = Duration.seconds(5)
 
     let surveyor: FleetSurveyor
@@ -33,10 +32,10 @@ package struct PartitionService: Sendable {
 
     var relay: Relay { state.relay }
 
-    /// This server's site, which is the name of its partition.
+    /// This server's site, which is the name of its shard.
     package var home: String { store.site }
 
-    /// Which partition owns which sites. At most a second old.
+    /// Which shard owns which sites. At most a second old.
     package var map: PartitionMap { state.view.withLock { $0.map } }
 
     /// False until the engine has started. The API listens earlier, and `map` is empty until then.
@@ -53,15 +52,15 @@ package struct PartitionService: Sendable {
         }
     }
 
-    /// Whether this is a central server that needs other partitions to see every site.
+    /// Whether this is a central server that needs other shards to see every site.
     package var isSharded: Bool { state.isSharded.load(ordering: .acquiring) }
 
-    /// Whether no other partition is responsible for a site.
+    /// Whether no other shard is responsible for a site.
     package func serves(_ site: String) -> Bool { !isSharded || map.share(of: site).owner == home }
 
-    /// Stores the partition map and the gateway that the engine has computed.
+    /// Stores the shard map and the gateway that the engine has computed.
     ///
-    /// - Returns: the ranges that this partition owns; nil unless `isSharded`.
+    /// - Returns: the ranges that this shard owns; nil unless `needsOtherShards`.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
         let isSharded: Bool =
             store.fleet.certificate.ticket.isCentral && map.needsOtherPartitions(from: home)
@@ -74,7 +73,7 @@ package struct PartitionService: Sendable {
 
     // MARK: Calling
 
-    /// Starts a call to the handler of `topic` at a server of a partition.
+    /// Starts a call to the handler of `topic` at a server of a shard.
     package func open(_ topic: String, at partition: String) throws -> RelayCall {
         let gateway = partition == home ? nil : state.view.withLock { $0.gateway }
         return try state.relay.open(topic, at: partition, gateway: gateway)
@@ -89,9 +88,9 @@ package struct PartitionService: Sendable {
         return try JSONDecoder().decode(Reply.self, from: Data(try await call.expect()))
     }
 
-    /// Runs `ask` for every partition that owns sites, this one included, at the same time.
+    /// Runs `ask` for every shard that owns sites, this one included, at the same time.
     ///
-    /// - Returns: the results by partition, and the ranges that have none.
+    /// - Returns: the results by shard, and the ranges that have none.
     package func gather<Value: Sendable>(
         _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> (values: [String: Value], missing: [MissingRange]) {
@@ -107,7 +106,7 @@ package struct PartitionService: Sendable {
         return (results.compactMapValues { try? $0.get() }, missing)
     }
 
-    /// Runs `ask` for some partitions at the same time. A slow one fails with a timeout.
+    /// Runs `ask` for some shards at the same time. A slow one fails with a timeout.
     package func each<Value: Sendable>(
         of partitions: Set<String>, _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> [String: Result<Value, any Error>] {
@@ -193,7 +192,7 @@ package struct PartitionService: Sendable {
         }
     }
 
-    /// On a gateway, forwards a neighbour's call to another partition until the callee closes it.
+    /// On a gateway, forwards a neighbour's call to another shard until the callee closes it.
     private static func pipe(_ caller: RelayCall, _ called: RelayCall) async throws {
         let requests = Task {
             while let message = try await caller.receive() { try await called.send(message) }
@@ -204,7 +203,7 @@ package struct PartitionService: Sendable {
 }
 
 extension MissingRange {
-    /// - Parameter error: why the share's owner gave no response; nil if it has no owner.
+    /// - Parameter error: why the range's owner gave no response; nil if it has no owner.
     package init(_ share: PartitionMap.Share, _ error: (any Error)?) {
         self.init(
             range: share.range.description, partition: share.owner,

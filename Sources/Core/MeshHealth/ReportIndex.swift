@@ -4,8 +4,11 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 
-/// The health rules that apply both to this server and to its peers. They index what servers report
-/// about each other, and turn the codes in a report into issues.
+/// Indexes the servers' health reports by the server that they complain about.
+///
+/// A server cannot see some of its own problems: if a firewall blocks B's port, only its neighbour
+/// A notices, so the evidence about B is in A's report. This type also turns a report's numeric
+/// health codes into issues.
 struct SharedEvidence: Sendable {
     /// For each server that accepts no connection, a neighbour that has tried.
     private var blocked: [ShortID: String] = [:]
@@ -37,7 +40,8 @@ struct SharedEvidence: Sendable {
             .linkBlocked, server.name, with: [.servers: .text(neighbour), .port: port])
     }
 
-    /// Returns a report that `server` is unreachable from its own site, although it is alive.
+    /// Returns a neighbour's complaint that it cannot reach `server`, although the centre sees it
+    /// alive. The issue's parameter `servers` names the reporting neighbour.
     func split(of server: ObservedServer) -> HealthIssue? {
         func isSplit(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
         guard server.state == .alive,

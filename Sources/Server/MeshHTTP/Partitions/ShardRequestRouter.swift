@@ -7,9 +7,10 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// Routes an admitted request among the shards of the centre, as its `Placement` prescribes.
+/// Lets a client send any request to any central server, even if the centre is sharded.
 ///
-/// A shard, which the API calls a partition, owns a hash range of sites.
+/// Each shard ("partition" in the API) owns a hash range of sites. Depending on the route's
+/// `Placement`, a request is handled here, forwarded to one shard, or sent to all and merged.
 struct PartitionRouter: Sendable {
     /// The header by which a client chooses the shard, if its request is not about a single site.
     private static let selector = FieldName("Mesh-Partition")
@@ -48,6 +49,7 @@ struct PartitionRouter: Sendable {
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
+        // Nothing needs forwarding while this shard owns every site.
         guard partitions.isSharded else { return nil }
         let site = Self.site(of: call, route)
         if let name = call.request.headers[Self.selector], site == nil || site == "*" {
@@ -95,6 +97,7 @@ struct PartitionRouter: Sendable {
         if case .site(let site) = Scope(text)?.audience { site } else { nil }
     }
 
+    /// Forwards the call to the shard that owns `site`. Returns nil if it should be handled here.
     private func forward(_ call: Call, toOwnerOf site: String?) -> HandlerResult? {
         let ticket = resources.ticket
         guard let site, site != ticket.site, site != ticket.appSite else { return nil }
@@ -131,6 +134,8 @@ struct PartitionRouter: Sendable {
         }
     }
 
+    /// Routes by the site of the subject at the end of the path. A scope (`orders@site/s12`) or
+    /// `SITE/NAME` contains its site. A bare server name has to be looked up in all shards.
     private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
         let isInquiry: Bool = if case .inquiry = placement { true } else { false }
@@ -166,7 +171,8 @@ struct PartitionRouter: Sendable {
         return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }
     }
 
-    /// Sends a revocation to the revoked server's shard, which has the commit lists that it cites.
+    /// Sends a revocation to the revoked server's shard. A revocation refers to lists of that
+    /// server's commits, and those lists are stored there.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
             // A revocation must take effect even if that shard cannot be found or reached. This

@@ -2,7 +2,7 @@
 
 internal import MeshStore
 
-/// What a `FleetSurvey`, the snapshot of all known servers, reads from.
+/// The dependencies needed to take a `FleetSnapshot`, which lists all known servers.
 struct FleetSurveyor: Sendable {
     let store: StoreReader
     let engine: EngineHandle
@@ -10,7 +10,7 @@ struct FleetSurveyor: Sendable {
     let listenPort: Int
 }
 
-/// What a `HealthSurvey`, the assessment of their health, reads from.
+/// The dependencies needed to take a `HealthSnapshot`, which assesses the health of those servers.
 struct HealthSurveyor: Sendable {
     let fleet: FleetSurveyor
     let monitor: HealthMonitor

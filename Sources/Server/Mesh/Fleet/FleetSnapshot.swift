@@ -9,7 +9,7 @@ internal import MeshStore
 internal import MeshTrust
 
 /// A snapshot of all known servers, which joins their certificates with the engine's state.
-/// `HealthSurvey` evaluates it.
+/// `HealthSnapshot` evaluates it.
 struct FleetSurvey {
     struct Server {
         let certificate: Certificate

@@ -9,7 +9,8 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Collects and assesses the health of all known servers. It never waits for a stalled disk.
+/// The health of all known servers at one moment. It gathers `HealthFacts` from the engine, the
+/// store and the monitors, and assesses them. It never waits for a stalled disk.
 struct HealthSurvey: Sendable {
     /// For this long after its last server was revoked, a site is reported as vacant.
     private static let vacancyMilliseconds: UInt64 = 30 * 86_400_000
@@ -20,7 +21,8 @@ struct HealthSurvey: Sendable {
     let content: ContentOverview?
     let assessment: Assessment
 
-    /// - Parameter awaitsContent: whether the content must be current, however busy its queue is.
+    /// - Parameter awaitsContent: whether to wait for the current content state if the content
+    ///   worker is busy. Otherwise the last known state is used.
     init(_ surveyor: HealthSurveyor, awaitsContent: Bool = false) async throws {
         let monitor = surveyor.monitor
         let current = try await monitor.content(waitsIfBusy: awaitsContent)
@@ -49,7 +51,8 @@ struct HealthSurvey: Sendable {
         assessment = Assessment(facts)
     }
 
-    /// Whether `own` checks the content status of `other`. No central shard checks another shard.
+    /// Whether this server checks which content releases `other` serves. It does so within its own
+    /// site. A central server also checks the sites that it can read, except other central shards.
     private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
         let site = other.ticket.site
         if site == own.ticket.site { return true }
@@ -67,6 +70,7 @@ struct HealthSurvey: Sendable {
         (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
         if store.revoked.contains(certificate) {
             facts.own.status.state = .revoked
+            // A server also counts as revoked if a rotation of the enrolment key left it out.
             facts.own.revocationReason =
                 stored.revocationReason(of: certificate)
                 ?? (RotationExpulsion.hasRetiredCertificate(store) ? RotationExpulsion.reason : nil)
@@ -91,9 +95,11 @@ struct HealthSurvey: Sendable {
         facts.backup = stored.backup
         facts.incidents = stored.incidents.issues
         facts.connectors = stored.connectors.facts(at: store)
+        // The engine measures how far this clock is behind; the rules expect how far it is ahead.
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
         facts.unapproved = snapshot.unapproved.map { (name($0.certificate), $0.remote) }
+        // Peers keep a copy of this server's storage key. It is an issue if no central one does.
         facts.keyHoldersWithoutCentre = snapshot.keyHolders.flatMap {
             $0.isWithCentre ? nil : $0.count
         }
