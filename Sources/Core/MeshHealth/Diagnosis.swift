@@ -8,7 +8,7 @@ internal import MeshMembership
 /// Answers `meshctl why`: why is this server, scope (set of records) or address not in sync?
 ///
 /// Each method returns one issue as the likely root cause, or `inSync` if nothing is wrong. It
-/// picks that issue from the `Assessment`, or from causes specific to the subject, like a failed dial.
+/// picks that issue from the `Assessment`, or from the subject's own state, such as a failed dial.
 package struct Diagnosis {
     private let assessment: Assessment
     private var facts: HealthFacts { assessment.facts }
