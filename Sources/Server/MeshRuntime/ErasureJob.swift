@@ -8,8 +8,12 @@ package import MeshStore
 /// Performs the pending erasures, which are an operator's signed orders to destroy some keys'
 /// records, and publishes receipts that confirm them.
 ///
-/// When `begin` returns true, the caller (the *host*) calls `nextStep` and performs each step until
-/// there is none. If a call or a step throws, the next `begin` starts over.
+/// A run deletes the rows, which adds a notice with each key to the change feed. A key may itself
+/// be personal data, so after consumers have had time to read the notices, it deletes those too.
+/// Finally it has the files scrubbed.
+///
+/// When `begin` returns true, call `nextStep` and perform each step until there is none. If a call
+/// or a step throws, the next `begin` starts over.
 package struct ErasureJob: Sendable {
     package typealias Batch = [(scope: Scope, erasures: ErasureSet)]
 
@@ -18,7 +22,7 @@ package struct ErasureJob: Sendable {
         case awaitConsumers(Duration)
         /// The query index has to read the feed before the feed forgets those keys.
         case updateIndex
-        /// The rows are deleted, but their bytes may remain in the host's files.
+        /// The rows are deleted, but their bytes may remain in this host's files.
         case scrubFiles(Batch)
         /// The erasures of these scopes are complete.
         case announce([Scope])
@@ -67,7 +71,7 @@ package struct ErasureJob: Sendable {
         return running != nil
     }
 
-    /// Works until the host has to act. It blocks on the disk.
+    /// Works until the caller has to act. It blocks on the disk.
     ///
     /// - Parameter pause: is called between pages of a scan, and may throw to end the run.
     package mutating func nextStep(pause: @escaping () throws -> Void) throws -> Step? {
@@ -106,7 +110,8 @@ package struct ErasureJob: Sendable {
         return nil
     }
 
-    /// A receipt covers the standbys' files too, so it is withheld until they have erased.
+    /// Publishes the receipts. With a shared database, standby hosts have query indexes of their
+    /// own. A receipt covers those too, so it is withheld until the standbys have erased.
     private mutating func finish(_ goal: Goal) throws {
         running = nil
         let mayPublish: Bool =
@@ -131,7 +136,8 @@ package struct ErasureJob: Sendable {
         ErasureReceipts(of: store.fleet.certificate, in: store)
     }
 
-    /// Withdraws a receipt from before a restore, because the restored files have the data again.
+    /// Replaces a receipt with an empty one if it confirms erasures that are pending again. That
+    /// happens when a restored backup has brought the data back.
     private func withdrawReceipt(for scope: Scope, ifItConfirms erasures: ErasureSet) throws {
         let confirmed = try receipts.receipt(for: scope)?.confirmed(among: erasures.ids)
         guard confirmed?.count == erasures.ids.count else { return }

@@ -12,7 +12,6 @@ internal import Synchronization
 /// Reads and writes the records in which one server confirms that it has destroyed the data that an
 /// operator ordered it to erase. Its methods block on the disk.
 package struct ErasureReceipts {
-    /// The scope that holds the receipts.
     package let home: Scope
     private let author: NodeID
     private let store: StoreReader

@@ -92,7 +92,7 @@ private struct Fleet {
         fleet.pass(days: 8)
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.text(orders, "1") == nil)
-        // The shop has not purged its copy yet, and offers the entry again.
+        // The site has not purged its copy yet, and offers the entry again.
         try await fleet.sync(fleet.shop)
         #expect(try fleet.centre.text(orders, "1") == nil)
         #expect(fleet.centre.reader.statistics.counts.purgedRefused > 0)
@@ -217,7 +217,7 @@ private struct Fleet {
             #expect(try store.reader.get(RecordKey("ann"), in: carts) == nil)
             #expect(try store.text(carts, "anna") == "another key")
         }
-        // The shop's clock is a day behind the operator's.
+        // The site's clock is a day behind the operator's.
         _ = try await fleet.shop.put(carts, "ann", "new")
         try await fleet.sync(fleet.shop)
         #expect(try fleet.centre.text(carts, "ann") == "new")

@@ -9,8 +9,10 @@ package struct PublishedErasure: Sendable {
     private let matcher: ErasureMatcher?
     private let source: String?
 
-    /// Returns nil unless the delivery is an erasure that requires searching the broker. An event
-    /// with both a `key` and `erased` (hashes of keys) needs no search: a later event covers it.
+    /// Returns nil unless the delivery is an erasure that requires searching the broker.
+    ///
+    /// The feed reports each erased `key`. If it supplies `erased` (hashes of keys) too, it also
+    /// sends one event without a `key` for the whole erasure. One search for that event is enough.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -19,6 +21,7 @@ package struct PublishedErasure: Sendable {
         source = Self.attributes(of: encoder.encode(delivery))?.scalar("source")
     }
 
+    /// Whether the erasure names a key. `covers` also checks when the version was written.
     package func matches(_ key: String) -> Bool {
         matcher?.matches(key) ?? (event.key?.utf8.elementsEqual(key.utf8) == true)
     }
@@ -37,7 +40,9 @@ package struct PublishedErasure: Sendable {
             let key = attributes.scalar("subject")
         else { return false }
         guard let matcher, let beforeMs = event.erased?.beforeMs else { return matches(key) }
-        // Fixed-width timestamps sort as text, and before "~". "life" is the writer generation.
+        // Fixed-width timestamps can be compared as text. If the limit cannot be formatted, "~"
+        // sorts after them all. The matcher only compares `writtenMs` with the limit, so `.max`
+        // stands for any later time. The attribute "life" is the writer generation.
         let isLater = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
         return matcher.covers(
             key: key, writtenMs: isLater ? .max : beforeMs, author: attributes.scalar("author"),

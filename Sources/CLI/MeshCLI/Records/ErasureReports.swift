@@ -10,7 +10,8 @@ import MeshTrust
 /// Reports which servers have carried out an erasure (an order to remove keys everywhere).
 ///
 /// The centre lists only the servers that it knows. This type adds the unseen ones, by comparing
-/// the centre's certificates with the enrolment tickets in the operator's key directory.
+/// the centre's certificates with the enrolment tickets in the operator's key directory. In the
+/// API, `holders` counts the servers and sinks that must erase, and a partition is a central shard.
 struct ErasureReports {
     private struct Issued {
         let root: RootDocument
@@ -71,7 +72,7 @@ struct ErasureReports {
         let found: ErasureList = try await fetch(
             { ErasureList(view: try await client.erasures()) }, orInPart: { try await $0.list() })
         var list: ErasuresView = found.view
-        // The erasures of one scope have the same holders.
+        // Add the unseen servers to the counts. One report per scope gives the count for all.
         var holders: [String: Int] = [:]
         for (index, view) in list.erasures.enumerated() {
             if holders[view.scope] == nil, unseen.hasMembers(holding: view.scope) {
@@ -96,6 +97,7 @@ struct ErasureReports {
         }
     }
 
+    /// Collects the certificates of each reachable shard, and finds the tickets without one.
     private mutating func compare(_ issued: Issued) async throws {
         let clients: PartitionClients = try await PartitionClients(allowingGaps: client.quiet)
         let recorded: Set<[UInt8]> = Set(issued.tickets.map(\.serial))

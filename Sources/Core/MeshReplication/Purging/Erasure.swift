@@ -135,7 +135,6 @@ package struct Erasure: Hashable, Sendable {
     /// The first 16 bytes of the body's hash, in hexadecimal.
     package var id: String { Hex.encode(Blake2b.hash(body).array.prefix(16)) }
 
-    /// Where the erasures of a scope are stored.
     package static func scope(for scope: Scope) -> Scope {
         Scope(namespace: namespace, audience: scope.audience)
     }

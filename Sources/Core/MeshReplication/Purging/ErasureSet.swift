@@ -83,7 +83,7 @@ package struct ErasureSet: Sendable {
         return (all.map(\.before).max() ?? 0, all.flatMap(\.cutoffs))
     }
 
-    /// The lowest timestamp with which a new version survives; nil if the key was never erased.
+    /// Returns nil if the key was never erased.
     package func firstStamp(of key: RecordKey) -> HybridTime? {
         matches(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }
     }

@@ -4,21 +4,23 @@ package import MeshCore
 
 /// Lists, by sequence number, the expired or obsolete records that every server must remove.
 ///
-/// Central servers write the lists of a scope as records of the built-in namespace `_ended`.
-/// Concurrent versions merge by union. The article `Purging` has the format.
+/// Central servers write the lists as records of the built-in namespace `_ended`, and concurrent
+/// versions merge by union. To keep each record small, a scope has many lists, under the keys
+/// `NAMESPACE/NODE/BUCKET/PART`. A node has one log per writer generation. `BUCKET` is that
+/// generation modulo 16, and `PART` is `(sequence - 1) / sequencesPerList`. The article `Purging`
+/// has the format.
 package struct PurgeList: Hashable, Sendable {
     package static let namespace = "_ended"
     package static let contentType = "application/vnd.mesh.purge-list"
-    /// How many consecutive sequence numbers of a log one list covers.
     package static let span: UInt64 = 16_384
     private static let buckets: UInt64 = 16
-    /// The key suffix for `misdatedKey`. Its extra segment hides these lists from release 0.2.0.
+    /// The `PART` of `futureDatedKey`. Its extra segment makes release 0.2.0 ignore these lists.
     private static let misdatedPart: String = "0/misdated"
 
     /// The listed sequence numbers of one node, by writer generation.
     package private(set) var logs: [WriterGeneration: SequenceSet] = [:]
-    /// How many records of the scope the list's author knew. A server that knows fewer may still
-    /// lack the newer versions that have replaced the listed records.
+    /// How many records had been written to the scope, as far as the list's author knew. A server
+    /// with a lower count may still lack the versions that replace the listed records.
     package var knownCount: UInt64 = 0
 
     package init() {}
@@ -28,7 +30,6 @@ package struct PurgeList: Hashable, Sendable {
         Scope(namespace: namespace, audience: scope.audience)
     }
 
-    /// What the keys of a scope's lists start with.
     package static func prefix(for scope: Scope) -> [UInt8] { Array("\(scope.namespace)/".utf8) }
 
     /// The key of the only list that can contain a sequence number of a log.
@@ -36,8 +37,9 @@ package struct PurgeList: Hashable, Sendable {
         key(of: log, part: String((sequence - 1) / span))
     }
 
-    /// The key of an extra list, which purges nothing. It names a log's last expired entry with a
-    /// future timestamp, because an erasure that selects records by time would miss such entries.
+    /// The key of a side list, which purges nothing. It remembers the log's last entry that expired
+    /// while its timestamp was in the future. An operator's `Erasure` selects records by time, so
+    /// it would miss backups of such entries. It therefore also covers the log up to this entry.
     package static func misdatedKey(of log: LogName) -> RecordKey {
         key(of: log, part: misdatedPart)
     }
@@ -57,14 +59,13 @@ package struct PurgeList: Hashable, Sendable {
         return key
     }
 
-    /// The node that a list's key names.
     package static func node(of key: RecordKey) -> NodeID? {
         let parts = key.description.split(separator: "/")
         return parts.count == (isMisdated(key) ? 5 : 4)
             ? Hex.decode(parts[1]).flatMap { NodeID($0) } : nil
     }
 
-    /// The union of the versions of a list. Admission has refused malformed ones.
+    /// The union of the versions of a list. All decode, as malformed ones are refused on arrival.
     package init(merging versions: some Sequence<Record>) {
         for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
             logs = logs.isEmpty ? list.logs : logs.merging(list.logs) { $0.union($1) }

@@ -51,7 +51,6 @@ package struct SequenceSet: Hashable, Sendable {
         return result
     }
 
-    /// The members up to a sequence number.
     package func prefix(through end: UInt64) -> SequenceSet {
         if last <= end { return self }
         return SequenceSet(ranges.filter { $0.lowerBound <= end }.map { $0.clamped(to: 0...end) })

@@ -4,10 +4,12 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// The directory of an archive of application records that a revocation or a fork has removed.
+/// The page table of a local archive, from which an operator can recover application records that
+/// were discarded because their author was revoked or their log forked.
 ///
-/// The records are grouped in pages, which are stored as local metadata. They are therefore written
-/// atomically with the removal, and into the database file, which erasures clear of deleted data.
+/// The table and its pages are metadata values in the database, for two reasons. A record is
+/// archived in the transaction that discards it. And when an operator erases a key, scrubbing the
+/// database file reaches the archived copies too.
 package struct DiscardArchive {
     package static let metadataKey: String = "discarded"
     package static let period: Duration = .seconds(30 * 86_400)
@@ -30,12 +32,14 @@ package struct DiscardArchive {
 
     package static func metadataKey(ofPage page: Int) -> String { "\(metadataKey)/\(page)" }
 
-    /// Reports records as an incident and archives those that fit. `metadataKey` must be loaded.
+    /// Reports records as an incident and archives those that fit. Expiry tombstones, parts of
+    /// files and erased records are skipped. The caller must have read `metadataKey` into `work`.
     static func add(
         _ versions: [HeldVersion], of scope: Scope, context: RuleContext,
         in work: inout Workspace
     ) {
         guard !scope.isBuiltIn, context.drops[scope.namespace] == nil else { return }
+        // Pack the records into pages. `discardedAt` stays 0 until a trusted clock sets it.
         var pages: [(bytes: [UInt8], count: UInt64)] = []
         for held in versions
         where !held.record.isExpiry && !FilePart.isPart(held.record.key)

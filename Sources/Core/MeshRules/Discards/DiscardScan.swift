@@ -29,7 +29,7 @@ struct DiscardScan {
         let window: ClosedRange<UInt64> = Self.window(of: range)
         let live: [HeldVersion] = work.records(of: log, in: window).filter(\.isLive).map(\.held)
         DiscardArchive.add(live, of: log.scope, context: context, in: &work)
-        // A log can be sparse, so skip to the next stored commit, which `work.gaps` supplies.
+        // A log can be sparse, so skip to the next stored commit, which `reads` has asked for.
         let end: UInt64 = window.upperBound
         guard end < range.upperBound else { return }
         let next: UInt64? = (work.gaps[log] ?? []).flatMap { [$0.before, $0.after] }

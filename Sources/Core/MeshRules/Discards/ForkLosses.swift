@@ -14,17 +14,17 @@ struct ForkLosses {
     /// The maximum number of headers per log that are sent in response to one message.
     private static let probesMax: Int = 32
 
-    /// This node's logs in which this transaction has detected a fork.
     private var forked: Set<LogName> = []
     /// Superseded records of this node's forked logs.
     var suspects: [LogName: [HeldVersion]] = [:]
     private var phase: Phase = .idle
     private var probes: [LogName: [UInt64]] = [:]
 
-    /// Notes that another node's record has superseded one of this node.
+    /// Call this when another node's record has superseded one of this node.
     ///
-    /// Anti-entropy cannot detect a fork whose branches are both fully superseded. So unless `new`
-    /// was just written, the peer gets the header of `own`, a *probe*, to compare with its copy.
+    /// Anti-entropy cannot detect a fork if both branches are fully superseded. So this queues the
+    /// commit header of `ownVersion` for the peer, to compare with its copy. It skips that if the
+    /// successor was just written, or if this node has closed the log with a signed summary.
     mutating func note(
         _ own: HeldVersion, of scope: Scope, replacedBy new: HeldVersion, now: UInt64,
         in work: Workspace
@@ -41,7 +41,10 @@ struct ForkLosses {
         }
     }
 
-    /// Adds the probes to a message's outcome, or the proof of a fork that a peer's probe revealed.
+    /// Call this after each message from a peer. It adds the queued headers to the replies.
+    ///
+    /// If the message revealed a fork in a log of this node, `resume` will search that log. If bare
+    /// headers revealed a fork in another log, the peer is comparing copies and is sent the proof.
     mutating func finish(_ message: CommitsMessage, at node: NodeID, outcome: inout IngestOutcome) {
         if outcome.isFork, message.author.node == node {
             forked.insert(message.log)
@@ -58,7 +61,8 @@ struct ForkLosses {
         probes = [:]
     }
 
-    /// Advances one phase. Returns what to load before the next call, or nil when it has finished.
+    /// Advances one phase: read the superseded records of the forked logs, read the live versions
+    /// of their keys, then archive the lost ones. Returns what to load next, or nil at the end.
     mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> ReadSet?
     {
         if forked.isEmpty, suspects.isEmpty { return nil }
@@ -110,9 +114,12 @@ struct ForkLosses {
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }
 
-    /// Whether another node may have superseded `held` without seeing it. From the known start of
-    /// the fork on, any successor written before the fork was found is suspect. The fork may really
-    /// start earlier, so a successor with an older timestamp than `held` is always suspect.
+    /// Whether another node may have superseded a version without seeing it, and this node has not
+    /// rewritten the key since. A successor may have seen only the other branch in two cases:
+    ///
+    /// - The version is at or past the fork point, and the successor predates `forkFoundAt`.
+    /// - The successor has the older timestamp. This counts anywhere in the log, because the fork
+    ///   may start earlier than is known.
     private static func isLost(
         _ held: HeldVersion, of log: LogName, forkFound: UInt64, in work: Workspace
     ) -> Bool {

@@ -5,7 +5,7 @@ internal import MeshReplication
 
 /// Adds expiry information to a write, as *extensions*: optional tagged values in the record, each
 /// an `Extensions.Field`. If a JSON object is merged member by member, each member has its own
-/// record, and `part` is the member's name. An empty `part` stands for the whole key.
+/// record, and `field` is the member's name. An empty `field` stands for the whole key.
 ///
 /// An *automatic* record is one that no client asked for: the tombstone of an expired key, or an
 /// unchanged member that is written again with a new lifetime.

@@ -5,8 +5,9 @@ package import MeshCore
 /// One server's countdown of a key's time to live. It starts when the server sees the value, so the
 /// writer's clock plays no part.
 ///
-/// Times are in milliseconds. *Running time* is the server's uptime, summed over its restarts. The
-/// wall clock is used only when it is *confirmed*: the centre and a second server agree on it.
+/// The timer is due at the earlier of two deadlines, both in milliseconds. One is in uptime, summed
+/// over restarts, which no clock setting can disturb. The other is in wall-clock time, so that
+/// downtime counts too. It applies only while the centre and a second server confirm the clock.
 package struct ExpiryTimer: Equatable, Sendable {
     /// A confirmed clock may be two minutes slow at one reading and two minutes fast at the next.
     private static let clockMargin: UInt64 = 300_000
@@ -18,12 +19,11 @@ package struct ExpiryTimer: Equatable, Sendable {
     package private(set) var dot: Dot
     /// The `KeyLifetime.id` for which the timer was started.
     private let lifetime: [UInt8]
-    /// The running time at which the time to live has certainly passed.
     private var due: UInt64
-    /// The running time at which to check the key.
+    /// The uptime at which to check the key: first the deadline, then the time of each retry.
     package private(set) var wake: UInt64
-    /// The confirmed wall-clock time at which the timer is due, which accounts for downtime. It is
-    /// zero until the clock is confirmed, and nil once the timer is due.
+    /// Zero means not set yet, because the clock has not been confirmed since the timer started.
+    /// Nil means no longer needed, because the timer is due.
     package private(set) var date: UInt64?
 
     /// Continues `earlier` unless the key was renewed.
@@ -41,6 +41,7 @@ package struct ExpiryTimer: Equatable, Sendable {
         advance(to: time)
     }
 
+    /// Sets the wall-clock deadline once the clock is confirmed, and fires the timer if it passed.
     private mutating func advance(to time: ExpiryTime) {
         if due <= time.running { date = nil }
         guard let now = time.confirmed, let end = date else { return }

@@ -5,11 +5,14 @@ internal import MeshCrypto
 package import MeshReplication
 
 /// The combined times to live of a key. A key expires only if all its live values have one.
+///
+/// A key has several live values after concurrent writes, or if it is a JSON object with one record
+/// per field. `record.part` is then the field's name, and is empty in a record for the whole key.
 package struct KeyLifetime: Sendable {
     private let all: Set<Lifetime>
     /// The lifetime that ends last on its writer's clock.
     package let last: Lifetime
-    /// A record with that lifetime. Its author is the first to expire the key.
+    /// A record with that lifetime. Its author writes the tombstone, and others only step in later.
     package let dot: Dot
 
     /// Returns nil if the key has no value or is permanent.
@@ -19,7 +22,8 @@ package struct KeyLifetime: Sendable {
         let hasFields: Bool = puts.contains { !$0.record.part.isEmpty }
         var found: [(Lifetime, Dot)] = []
         for version in puts {
-            // Skip the record that created the object: extending its lifetime rewrites only fields.
+            // Renewing an object rewrites only its fields. The record that created the object keeps
+            // an outdated lifetime, so ignore it.
             if hasFields, version.merge == .fields, version.record.part.isEmpty { continue }
             guard version.merge.supportsExpiry, let lifetime = version.record.lifetime else {
                 return nil
@@ -34,7 +38,8 @@ package struct KeyLifetime: Sendable {
     /// The longest time to live.
     var milliseconds: UInt64 { UInt64(all.map(\.seconds).max() ?? last.seconds) * 1000 }
 
-    /// A hash of the lifetimes. Extending one changes the hash, but a mere rewrite does not.
+    /// A hash of the encoded lifetimes. A renewal changes it, and so restarts the key's timer. A
+    /// record that is written again with its old lifetime does not.
     var id: [UInt8] {
         let bytes: [UInt8] = all.sorted().flatMap { $0.field.bytes }
         return Array(Blake2b.hash(bytes).array.prefix(8))

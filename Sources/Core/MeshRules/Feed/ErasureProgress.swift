@@ -3,14 +3,15 @@
 internal import MeshCore
 package import MeshReplication
 
-/// Tracks which of a scope's erasures (an operator's orders to destroy keys) a feed consumer has
-/// received. Erasures are sent oldest first, so a count identifies them.
+/// Tracks which of a scope's erasures (an operator's orders to destroy records) a feed consumer has
+/// received. Erasures are sent oldest first, so the progress is a count. A checksum shows whether a
+/// server's oldest `count` erasures are the ones that the consumer received.
 package struct ErasureProgress: Hashable, Sendable {
     /// The name under which the consumer stores this value.
     static let name: String = "erasures"
 
     private var count: UInt64 = 0
-    /// The sum of the received erasures' short IDs, to compare them with a server's oldest ones.
+    /// The sum of the received erasures' abbreviated IDs.
     private var checksum: UInt64 = 0
 
     package init() {}
@@ -28,6 +29,7 @@ package struct ErasureProgress: Hashable, Sendable {
     /// - Returns: the erasures to send, the oldest first.
     @discardableResult
     package mutating func compare(with applied: ErasureSet?) -> [Erasure] {
+        // `ErasureSet` is ordered newest first, so its suffix has the oldest erasures.
         var same = ErasureProgress()
         for id in applied?.ids.suffix(Int(clamping: count)) ?? [] { same.add(id) }
         if same != self { self = ErasureProgress() }

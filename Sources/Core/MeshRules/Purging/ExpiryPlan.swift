@@ -11,14 +11,13 @@ package protocol PurgePlan {
     /// - Parameter versions: Looks up the live versions of the row's key.
     mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool
 
-    /// Notes that a log has no further row.
+    /// Tells the plan that a log has no further row up to `frontier`.
     mutating func finish(_ author: Author, frontier: UInt64)
 
     /// The sequence numbers to add to the purge lists.
     var additions: [Author: SequenceSet] { get }
 
-    /// The last expired entry of each log whose timestamp was in the future. An erasure covers
-    /// records up to a timestamp, so it has to name these entries separately.
+    /// Each log's last entry that expired with a future timestamp (see `PurgeList.futureDatedKey`).
     var misdated: [Author: SequenceSet] { get }
 }
 
@@ -26,10 +25,10 @@ extension PurgePlan {
     package var misdated: [Author: SequenceSet] { [:] }
 }
 
-/// Lists log entries that the centre has held for the retention period.
+/// Selects the log entries that the centre has stored for the retention period.
 ///
-/// Only stored rows are listed, so an entry that has not reached the centre never expires. Both the
-/// arrival and the writer's timestamp must be old enough, so one wrong clock expires nothing.
+/// Only stored rows are selected, so an entry that has not reached the centre never expires. Both
+/// the arrival and the writer's timestamp must be old enough, so one wrong clock expires nothing.
 package struct ExpiryPlan: PurgePlan {
     private let rule: PurgeRule
     private let period: Duration
@@ -53,7 +52,7 @@ package struct ExpiryPlan: PurgePlan {
     package func finish(_ author: Author, frontier: UInt64) {}
 }
 
-/// Lists everything in a dropped namespace, except recent writes that arrived after the drop.
+/// Selects everything in a dropped namespace, except recent writes that arrived after the drop.
 package struct DropPlan: PurgePlan {
     private let rule: PurgeRule
     private let droppedAt: FeedPosition

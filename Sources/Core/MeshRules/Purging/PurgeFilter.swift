@@ -8,7 +8,7 @@ internal import MeshTrust
 ///
 /// A record is removed if an operator's erasure covers it, or if the retention policy allows its
 /// removal and it is on a *purge list*, the centre's replicated list of obsolete records. Revoking
-/// a central server can void its lists, so a local *barrier* remembers the records that they named.
+/// a central server can void its lists, so a local blocklist stands in for the lost ones.
 struct PurgeFilter {
     private let root: RootDocument
     private let erasures: [Scope: ErasureSet]
@@ -29,7 +29,7 @@ struct PurgeFilter {
         guard !message.scope.isBuiltIn else { return }
         var last: UInt64?
         for commit in message.commits where !commit.records.isEmpty {
-            // A commit is shorter than a list's span, so it touches at most two lists.
+            // A commit has fewer records than one list covers, so it touches at most two lists.
             for sequence in [commit.header.first, commit.header.last]
             where (sequence - 1) / PurgeList.span != last {
                 last = (sequence - 1) / PurgeList.span

@@ -3,32 +3,32 @@
 package import MeshCore
 package import MeshReplication
 
-/// One bounded step of a sweep, which removes the records that purge lists or erasures name.
+/// One small transaction of the background work that removes records for good. That work follows
+/// the centre's *purge lists* of obsolete records, and an operator's orders to erase keys.
 ///
-/// A *purge list* is the centre's list of obsolete records. A *hidden* row stays stored as
-/// superseded, so that it can be restored if its list is revoked. A row that has changed since the
-/// sweep read it is left alone.
+/// A live value on a purge list is first only *hidden*: it is marked as superseded, so that it can
+/// be restored if the list's author is revoked. Jobs are planned from an earlier snapshot, so a row
+/// that has changed since then is left alone.
 package enum PurgeJob: Sendable {
     /// Hides or removes rows within a range of a log, and drops the commits that have none left.
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
     /// Restores hidden rows that no list names any more.
     case restore([ScopedVersion])
-    /// Stops waiting for corrupt records that no peer has any more.
+    /// Marks corrupt records as repaired because they are purged, so no peer could resend them.
     case forgetHoles(LogName, SequenceSet)
-    /// Replaces a commit that lost a fork with what remains of it after an erasure.
+    /// Replaces a commit that lost a fork with a copy that lacks the erased records.
     case replaceLoser(Digest, with: CommitsMessage)
-    /// Replaces a page of discarded records with those that may stay.
+    /// Rewrites a page of `DiscardArchive`, which keeps records removed by revocations and forks.
     case replaceDiscarded(page: Int, old: [UInt8]?, new: [UInt8])
-    /// Removes the change feed's notices (keys reported without a new record) up to a position.
+    /// Deletes the change feed's entries about removed records, up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores the purger's progress.
     case metadata(String, [UInt8])
 
-    /// A hidden row is stored as superseded by this dot. No real node has its ID.
+    /// A superseded row must name its successor. Hidden rows name this dot of a nonexistent node.
     package static let placeholderSuccessor = Dot(
         author: Author(node: NodeID(.zero), generation: WriterGeneration(0)), sequence: 1)
 
-    /// Adds what `apply` reads.
     func addReads(to reads: inout ReadSet) {
         switch self {
         case .rows(let log, let range, _):
@@ -91,6 +91,7 @@ package enum PurgeJob: Sendable {
             }
         }
         work.counts.purged += removed.count
+        // A commit keeps the hash of each removed record, so that its signature still verifies.
         for commit in work.commits(of: log, overlapping: range) {
             work.shrink(commit, without: removed)
         }

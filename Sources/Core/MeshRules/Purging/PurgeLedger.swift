@@ -5,10 +5,18 @@ package import MeshReplication
 
 /// A server's local history of a scope's purge lists, which name the records that replicas remove.
 ///
-/// An *entry* names one record by its log and sequence number. Revoking a central server can void
-/// its lists, because a thief may have forged them. If this server has itself *verified* that a
-/// record is obsolete, the record stays purged, and the server asks the centre to list it again in
-/// a *claim* (`PurgeClaim`). Other records stay purged only during a *hold* of 20 to 60 seconds.
+/// Revoking a central server can void its lists. If they were honest, the records must stay purged,
+/// or a stale replica could bring deleted values back. If a thief forged them, the records must be
+/// restored. To tell the two apart, the ledger tracks the dot of each listed record:
+///
+/// | While listed     | Meaning                             | If it leaves the lists        |
+/// |------------------|-------------------------------------|-------------------------------|
+/// | `recentlyListed` | Not verified yet                    | Blocked for `lostListTimeout` |
+/// | `doubted`        | Only the list says it is obsolete   | The same, and then restored   |
+/// | `verified`       | Known to be obsolete without a list | Blocked until listed again    |
+///
+/// Unless it is doubted, a dot becomes verified when its row is deleted, or after a delay. If it
+/// then leaves the lists, a site server asks the centre to list it again, in a `RelistRequest`.
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
@@ -34,23 +42,22 @@ package struct PurgeLedger: Hashable, Sendable {
         var entries: DotSet
     }
 
-    /// How long after a list was lost a claim can bring its entries back.
+    /// For how long after a list is lost the centre accepts requests to list its dots again.
     package static let claimPeriod: Duration = .seconds(30 * 86_400)
     private static let batchesMax: Int = 32
 
-    /// The entries that this server knows to be obsolete without having to trust a list.
     package private(set) var verified = DotSet()
-    /// These entries have left the lists without being verified.
+    /// The dots that left the lists before they were verified.
     package private(set) var withdrawn = DotSet()
-    /// This server's unanswered claim has these entries.
+    /// The dots in this server's unanswered `RelistRequest`.
     package var claimed = DotSet()
-    /// The last expired records whose timestamps were in the future.
+    /// A copy of the verified part of `ScopePurgeLists.futureDated`, which can be lost too.
     package private(set) var misdated = DotSet()
-    /// Entries that may be forged: when listed, the record was live here or had not arrived.
+    /// The record was live here or had not arrived when it was listed, so the list may be forged.
     private var disputed = DotSet()
-    /// Recently listed entries, grouped by time, which wait for a grace period before verification.
+    /// The recently listed dots, grouped by the time at which their verification delay began.
     private var batches: [Batch] = []
-    /// These verified entries are in no list.
+    /// The part of `verified` that has left the lists.
     package private(set) var lost = DotSet()
     private var lostAt: UInt64?
     private var revokedCentres: UInt64 = 0
@@ -59,15 +66,14 @@ package struct PurgeLedger: Hashable, Sendable {
 
     private var recent: DotSet { batches.reduce(DotSet()) { $0.union($1.entries) } }
 
-    /// Every entry that this server has seen in a list.
     package var entries: DotSet { verified.union(withdrawn).union(disputed).union(recent) }
 
-    /// The time since entries last left the lists; nil if none has within the claim period.
+    /// The time since dots last left the lists; nil if none has within `relistPeriod`.
     package func timeSinceLoss(at now: UInt64) -> Duration? {
         lostAt.map { .milliseconds(now - min(now, $0)) }
     }
 
-    /// The values that this server refuses although no list names them.
+    /// The records that must stay purged here although they have left the lists.
     package func barrier(under rule: PurgeRule) -> DotSet {
         isHolding(under: rule) ? lost.union(withdrawn) : lost
     }
@@ -76,7 +82,7 @@ package struct PurgeLedger: Hashable, Sendable {
         timeSinceLoss(at: rule.now).map { $0 < rule.hold } ?? false
     }
 
-    /// Finds the entries that the lists have lost or regained.
+    /// Updates which dots have left or rejoined the lists, and applies the timeouts.
     package mutating func compare(with lists: ScopeLists, under rule: PurgeRule) {
         let before: DotSet = lost.union(withdrawn)
         lost = verified.subtracting(lists.listed)
@@ -87,7 +93,8 @@ package struct PurgeLedger: Hashable, Sendable {
         let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
         lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
         if !isHolding(under: rule) {
-            // The disputed values are restored, and no claim may hide them again.
+            // The timeout is over, so the doubted records that left the lists are restored. Forget
+            // them, because the centre would grant a request to relist any dot in its ledger.
             (disputed, withdrawn) = (
                 disputed.subtracting(withdrawn), withdrawn.subtracting(disputed)
             )
@@ -97,7 +104,6 @@ package struct PurgeLedger: Hashable, Sendable {
         }
     }
 
-    /// Records listed entries that this server cannot confirm to be obsolete.
     package mutating func dispute(_ entries: DotSet, at now: UInt64) {
         if entries.isEmpty { return }
         let fresh: DotSet = entries.subtracting(verified).subtracting(disputed)
@@ -105,9 +111,10 @@ package struct PurgeLedger: Hashable, Sendable {
         disputed = disputed.union(fresh)
     }
 
-    /// Records a sweep that has read every row of `listed`.
+    /// Verifies dots after a sweep has read every row of `listed`. Doubted dots stay unverified,
+    /// unless their records have expired by this server's own check.
     ///
-    /// - Parameter delay: how long an entry without a row waits to be verified.
+    /// - Parameter delay: How long a dot must be listed, unless the sweep has deleted its row.
     package mutating func record(
         _ findings: Findings, of listed: DotSet, delay: Duration, now: UInt64
     ) {
@@ -123,8 +130,8 @@ package struct PurgeLedger: Hashable, Sendable {
         updateBatches { $0.subtracting(due) }
     }
 
-    /// Ends the claim. Entries that the centre has not listed again stop counting as verified. They
-    /// stay purged for one more hold, in case the centre's list is still on its way.
+    /// Handles the centre's answer. Requested dots that it has not listed again lose their verified
+    /// state. They stay blocked for one more timeout, in case the new list is still on its way.
     package mutating func closeClaim(at now: UInt64) {
         let refused: DotSet = claimed.intersection(lost)
         claimed = DotSet()
@@ -133,18 +140,19 @@ package struct PurgeLedger: Hashable, Sendable {
         (withdrawn, lostAt) = (withdrawn.union(refused), now)
     }
 
-    /// Forgets the lost entries that lie beyond a revocation's cutoff.
+    /// Forgets the verified, unlisted dots beyond the ends of logs that a revocation has truncated.
     package mutating func forgetLost(outside known: DotSet) {
         verified = verified.subtracting(lost.subtracting(known))
         lost = lost.intersection(known)
     }
 
-    /// Returns true if entries are disputed and a central server was revoked since the last call.
+    /// Returns true if dots are doubted and a central server was revoked since the last call.
     package mutating func note(revokedCentres count: Int) -> Bool {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !disputed.isEmpty
     }
 
-    /// The entries that may stay listed after a central server is revoked; nil if none seem forged.
+    /// After a revocation, distrusts the dots that were listed recently or lie outside `written`.
+    /// Returns the rest of `written`, or nil if no distrusted dot is doubted and all may stay.
     package func trusted(among known: DotSet) -> DotSet? {
         let old: DotSet = known.subtracting(recent)
         return disputed.subtracting(old).isEmpty ? nil : old

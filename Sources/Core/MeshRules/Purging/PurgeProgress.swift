@@ -8,7 +8,7 @@ package struct PurgeProgress: Hashable, Sendable {
     package struct Round: Hashable, Sendable {
         /// Milliseconds since 1970.
         fileprivate var at: UInt64 = 0
-        /// A hash of the documents on which the round was based.
+        /// Identifies the policies and purge lists on which the round was based.
         fileprivate var input: [UInt8] = []
 
         package init() {}

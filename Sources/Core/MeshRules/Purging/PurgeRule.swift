@@ -4,12 +4,18 @@ internal import MeshCore
 package import MeshReplication
 package import MeshTrust
 
-/// Decides whether and when this server removes a *listed* record, under its namespace's retention.
+/// Decides whether and when this server removes a record that the centre has put on a purge list.
 ///
-/// A record is listed if it is in a purge list, in which the centre names obsolete records. A list
-/// can be *lost* when the central server that wrote it is revoked. See the article `Purging`.
+/// A stolen central server could forge a list, so each server protects itself:
+///
+/// - It deletes an entry of an append-only namespace only after checking the entry's age itself.
+/// - It cannot check that a live value is obsolete. So it first hides the value, and deletes the
+///   row only after `undoPeriod`.
+/// - Revoking a list's author can void it: the list is *lost*. Its hidden values are restored
+///   after `lostListTimeout`, unless they are listed again.
+///
+/// See the article `Purging`.
 package struct PurgeRule: Sendable {
-    /// What becomes of a stored record.
     package enum Action: Sendable {
         /// It becomes a superseded row, which a revocation of the list can restore.
         case hide
@@ -28,14 +34,15 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
-    /// Dates feed positions that are ahead of the clock. Without it, the record's timestamp is
-    /// used.
+    /// A row's feed position normally tells when it arrived. After the clock is set back, positions
+    /// can lie in the future. This then estimates their age; if nil, record timestamps are used.
     package var timeline: FeedTimeline?
-    /// A log entry with a timestamp up to this time since 1970 was due under an earlier policy.
+    /// Log entries stamped up to this time since 1970 had expired before their policy was replaced.
+    /// They stay expired even if the new policy has a longer period.
     private let expiredThrough: Duration?
     private let isLog: Bool
 
-    /// - Parameter documents: The namespace's policies, the newest first.
+    /// - Parameter policies: The namespace's policies, the newest first.
     package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
         let valid: [PolicyDocument] = documents.filter { $0.isValid(under: root) }
         let all: [Retention] = valid.map(\.retention)
@@ -47,7 +54,7 @@ package struct PurgeRule: Sendable {
         self.now = now
     }
 
-    /// The time between two rounds of listing, and between two sweeps.
+    /// How often the centre extends the purge lists, and how often each server applies them.
     package var interval: Duration {
         guard retention != .dropped else { return Self.day }
         let week = Self.day * 7
@@ -55,24 +62,22 @@ package struct PurgeRule: Sendable {
         return min(period.duration / 8, week)
     }
 
-    /// How long a superseded row stays, even if it is listed.
+    /// How long a hidden or superseded row stays, even if it is listed.
     private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
 
-    /// How long a listed record that is missing here must wait before it counts as obsolete. Until
-    /// then, another server could still restore it.
+    /// How long to wait before trusting a list about a record that is not stored here. Until then,
+    /// other servers may only have hidden the record, and could still restore it.
     package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
 
-    /// How long values stay purged after their list is lost, so that tombstones can arrive and the
-    /// centre can list the values again.
+    /// How long values stay hidden after their list is lost. If they really were deleted, this
+    /// gives their tombstones or a new list time to arrive, so that they never reappear.
     package var hold: Duration { min(max(verificationDelay, .seconds(20)), .seconds(60)) }
 
-    /// How long the centre stops listing after lists are lost, so that restored values reach it.
+    /// How long the centre adds no tombstones to the lists, so that restored values can reach it.
     package var listingPause: Duration { hold + min(grace, .seconds(3600)) }
 
-    /// Whether a listed record is purged.
-    ///
-    /// This server checks the age of a log entry itself, so neither the centre's clock nor its key
-    /// suffices to delete one early.
+    /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a
+    /// central server cannot delete one early, even if it is stolen or its clock is wrong.
     package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
@@ -103,9 +108,8 @@ package struct PurgeRule: Sendable {
             && arrived.age(at: now) < min(grace, Self.day)
     }
 
-    /// Whether a record's timestamp lets it expire after a period.
-    ///
-    /// A timestamp in the future says nothing about its age: one of the two clocks is wrong.
+    /// Whether a record's timestamp is at least `period` old, or more than a day in the future. In
+    /// the second case a clock is wrong, so the timestamp must not prevent expiry.
     package func stamp(of record: Record, allows period: Duration) -> Bool {
         age(of: record) >= period
             || .milliseconds(max(now, record.stamp.milliseconds) - now) > Self.day

@@ -4,10 +4,11 @@ package import MeshCore
 package import MeshReplication
 
 /// Selects old tombstones, and everything that they can have superseded, for the purge lists: the
-/// replicated lists of records that every server removes.
+/// replicated lists of records that every server removes. *Old* means that a row arrived here, or
+/// was superseded, at least one retention period ago.
 ///
-/// A server that has missed a tombstone then learns from the list that its value is obsolete, so it
-/// may be offline for any time. See the article `Purging`.
+/// Suppose that tombstone B:7 deleted the value A:3. If only B:7 were purged, a server that was
+/// offline could bring A:3 back. So both are listed, and servers may be offline for any time.
 package struct TombstonePlan: PurgePlan {
     /// The maximum number of deleted keys in one round.
     package static let keysMax = 100_000
@@ -15,9 +16,7 @@ package struct TombstonePlan: PurgePlan {
     private struct Log {
         /// Sequence numbers without a row, or with one that was superseded long ago.
         var obsolete = SequenceSet()
-        /// The plan has seen every row up to here.
         var scanned: UInt64 = 0
-        /// The last sequence number that is known to have been written a period ago.
         var old: UInt64 = 0
     }
 
@@ -26,12 +25,13 @@ package struct TombstonePlan: PurgePlan {
     private let generations: ScopeGenerations
     private let isSettled: (Author) -> Bool
     private var logs: [Author: Log] = [:]
-    /// For each deleted key: its tombstones, and the last record of each log that they may replace.
+    /// For each deleted key: its tombstones, and their merged version vector (`ends`), which gives
+    /// the last record of each log that they may have superseded.
     private var deleted: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
-    /// Rows that were superseded recently. The store's quota for such rows limits their number.
+    /// The store's quota for superseded rows limits the size of this array.
     private var recent: [(key: RecordKey, dot: Dot)] = []
 
-    /// - Parameter isSettled: Whether this server is up to date with an author's log, so that any
+    /// - Parameter isUpToDate: Whether this server has received all of an author's log, so that any
     ///   missing record must have been superseded.
     package init(
         _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
@@ -45,6 +45,7 @@ package struct TombstonePlan: PurgePlan {
     /// Whether deleted keys were left for another round.
     package var isFull: Bool { deleted.count >= Self.keysMax }
 
+    /// Takes the next row of a log. Returns false at a young live row, which ends that log's scan.
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool {
         let (dot, record) = (row.held.dot, row.held.record)
         let isOld = rule.age(of: row) >= period
@@ -64,7 +65,6 @@ package struct TombstonePlan: PurgePlan {
         return true
     }
 
-    /// A key qualifies if it has nothing but old tombstones.
     private mutating func consider(_ state: KeyState) {
         let isDeleted = state.stored.allSatisfy {
             $0.record.kind == .delete && rule.age(of: $0.record, at: $0.position) >= period
@@ -74,6 +74,7 @@ package struct TombstonePlan: PurgePlan {
         deleted[state.key] = (state.stored.map(\.dot), Context(named).dots)
     }
 
+    /// Marks the sequence numbers from the last row up to `frontier` as obsolete: they have no row.
     package mutating func finish(_ author: Author, frontier: UInt64) {
         let scanned = logs[author]?.scanned ?? 0
         guard frontier > scanned else { return }
@@ -81,12 +82,14 @@ package struct TombstonePlan: PurgePlan {
         logs[author]?.scanned = frontier
     }
 
+    /// The sequence numbers to list. A deleted key is included only if the scan has covered all
+    /// that its tombstones may have superseded.
     package var additions: [Author: SequenceSet] {
         var bounds = logs.mapValues(\.old)
         var extra: [Author: [ClosedRange<UInt64>]] = [:]
         var collected: Set<RecordKey> = []
-        // A tombstone also supersedes records in a log's lineage: the node's earlier logs, which
-        // that log continues. This caches whether `isKnown` holds for all of those logs.
+        // A node's log can continue its earlier logs, the ancestors. A version vector that names
+        // the log covers those too, so they must be fully scanned as well.
         var isLineageKnown: [Author: Bool] = [:]
         for (key, (tombstones, ends)) in deleted {
             for end in ends where isLineageKnown[end.author] == nil {

@@ -3,14 +3,13 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Removes logs that hold no records, once a *summary* covers them. A node starts new logs in each
-/// *writer generation*, and a summary is its signed list of where the older logs end. All logs of
-/// one node in a scope form a *family*.
+/// Removes old logs that have no records left, so that a node's reboots do not pile up logs.
 ///
-/// A log with superseded records stays, since a revocation may restore them. So does a log that is
-/// evidence of a fork or of a false summary.
+/// A node starts new logs in each writer generation, and later signs a *summary*: a list of where
+/// its older logs end. An empty log says no more than that summary, so it can go. A log with
+/// superseded records does not count as empty, since a revocation may restore them.
 struct EmptyLogRemoval {
-    /// Logs that were summarised or trimmed in this transaction.
+    /// The logs that got a summary or lost records in this transaction.
     let candidates: Set<LogName>
 
     var reads: ReadSet {
@@ -25,6 +24,9 @@ struct EmptyLogRemoval {
         // Never remove the log that this node still writes, even if a clone has summarised it.
         for log in work.emptyLogs.sorted() where log.author != writer {
             let (head, generations) = (work.head(log), work.generations(in: log.scope))
+            // Keep a log that is forked or corrupt. Also keep one that proves the summary wrong:
+            // its author has signed records past the stated end, or its first commit lists other
+            // earlier logs. A log with a frontier of 0 has no first commit to compare.
             guard head.isIntact, generations.isSummarised(log.author, through: head.provenTo),
                 head.frontier == 0
                     || generations[node: log.author.node].hasMatchingSummary(log.author.generation)

@@ -20,7 +20,8 @@ struct ErasureHolders {
         let isMember: Bool
         /// Whether its version is too old to replicate erasures.
         let lacksErasures: Bool
-        /// Whether its version misses the erasures of scopes that it no longer replicates.
+        /// Whether its release misses the erasures of scopes that it no longer replicates, and
+        /// leaves the chunks of erased files on disk.
         let lacksCopies: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
@@ -120,8 +121,7 @@ struct ErasureHolders {
         holders(of: scope).filter(\.isMember)
     }
 
-    /// The servers that have or had the scope. Each shard of the centre receives confirmations only
-    /// from the sites that it serves, so for a scope that all shards store it lists only those.
+    /// The servers that replicate the scope, or did so until their site left the scope's group.
     private func holders(of scope: Scope) -> [Server] {
         let fleet: FleetState = store.fleet.state
         let all: [Server] = servers.filter { server in
@@ -131,6 +131,8 @@ struct ErasureHolders {
             }
             return fleet.hasLost(scope, history: Certificate.newestFirst(history))
         }
+        // Each shard of the centre gets receipts only from its own servers and the sites that it
+        // serves. So if all shards store the scope, this shard reports on only those servers.
         guard partitions.isSharded, scope.soleSite(appSite: store.appSite) == nil else {
             return all
         }
@@ -154,12 +156,12 @@ struct ErasureHolders {
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
+            // If this server does not replicate the other's receipts, a missing one proves nothing.
             let waiting: State =
                 if !server.isMember { .former } else if server.isTooOld(for: scope) { .tooOld } else
                 {
                     store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
                 }
-            // A version with `lacksCopies` also leaves the chunks of an erased file on disk.
             let outcome: State =
                 hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(

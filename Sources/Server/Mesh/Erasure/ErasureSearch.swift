@@ -10,7 +10,7 @@ internal import MeshStore
 struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
-    /// The maximum number of cutoffs that are added only as a precaution (see `LogBounds`).
+    /// The maximum number of cutoffs that are added only as a precaution (see `CutoffCollector`).
     private static let optionalBoundsMax = 64
 
     private let writer: StoreWriter
@@ -125,10 +125,12 @@ struct ErasureSearch {
             required[version.dot.author] = related[version.dot.author]
         }
 
-        /// - Parameters:
-        ///   - heads: The ends of logs, to cover the same nodes' logs that no version vector names.
-        ///   - misdated: Expired log entries that were stamped in the future. Only archives and
-        ///     backups still hold them, so their keys are unknown and might match.
+        /// Returns the required cutoffs, and as many precautionary ones as fit.
+        ///
+        /// - Parameter heads: The ends of the scope's logs. A version vector omits a node's earlier
+        ///   logs, which may have versions of the keys too. So they are cut off at their ends.
+        /// - Parameter futureDated: Expired log entries that were stamped in the future. Only
+        ///   archives and backups still have them, so their keys are unknown and might match.
         func list(_ heads: [(log: LogName, head: LogHead)], misdated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.cutoffsMax else {
                 throw Problem(

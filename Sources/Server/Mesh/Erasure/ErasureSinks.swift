@@ -16,6 +16,7 @@ final class ErasureSinks {
         fileprivate var refused: Set<String> = []
         fileprivate var stateIfUnconfirmed: ErasureHolders.State
 
+        /// False if the sink no longer exports the scope, so that nobody waits for its receipt.
         var isCurrent: Bool { stateIfUnconfirmed != .former }
 
         func state(of erasure: String) -> ErasureHolders.State {
@@ -62,6 +63,8 @@ final class ErasureSinks {
         of status: ConnectorStatus?, for scope: Scope
     ) -> ErasureHolders.State? {
         guard let status else { return .unknown }
+        // `status.erasures` says what the sink exports. A current bridge may not have reported that
+        // yet. A bridge that is too old to erase reports no `instance` either.
         guard let selection = status.erasures else {
             return status.instance == nil ? .tooOld : .pending
         }
@@ -69,7 +72,8 @@ final class ErasureSinks {
         return selection.former.contains(scope.namespace) ? .former : nil
     }
 
-    /// A standby connector is left out if another bridge runs the active one.
+    /// Reads one status record per sink. It skips secondary records, which a second process with
+    /// the same bridge name writes, and a standby if another bridge runs its connector.
     private func sinks(in stateScope: Scope) throws -> [ConnectorRecord] {
         if let known = sinks[stateScope] { return known }
         let all: [ConnectorRecord] = try ConnectorRecord.all(in: stateScope, of: store)

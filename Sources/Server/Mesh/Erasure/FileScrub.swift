@@ -30,7 +30,7 @@ struct FileScrub {
         if store.leased != nil { try await IndexScrub(of: index.follower).run() }
     }
 
-    /// Records the erasures that this host has completed, so that `finishInherited` skips them.
+    /// Records the erasures completed here, so that `scrubIndexAfterTakeover` skips them.
     func noteConfirmed(_ scopes: [Scope]) {
         store.attempt("record an erasure in the query index") {
             try IndexScrub(of: index.follower).noteErased(Set(scopes.map(\.namespace)))

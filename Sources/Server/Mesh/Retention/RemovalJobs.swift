@@ -85,9 +85,11 @@ struct RemovalJobs: Sendable {
         }
     }
 
+    /// Carries out an operator's orders to erase keys, and confirms them in replicated receipts.
     func runErasures(scrubbing files: FileScrub) async {
         var job = ErasureJob(writer: writer)
-        // Confirm no erasure until the index is free of what earlier lease holders have erased.
+        // This host may have taken over a shared database from another one. Its own query index may
+        // then still contain what that host erased, so publish no receipt until it is scrubbed.
         job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {

@@ -3,18 +3,17 @@
 package import MeshCore
 package import MeshRules
 
-/// Keeps a timer for each expiring key, and writes the tombstones that are due.
+/// Keeps a timer for each key with a time to live, and writes the tombstones that are due.
 ///
-/// It finds such keys in the change feed, which it reads from the saved position after a start, and
-/// whenever a transaction has changed a key's lifetime (TTL). The article `ExpiryFormat` has the
-/// design.
+/// It finds such keys in the change feed, which it reads after a start and whenever a transaction
+/// has changed a key's lifetime. Several servers have a timer for the same key, so `ExpiryTurns`
+/// decides which one writes the tombstone. The article `ExpiryFormat` has the design.
 package struct Expirer {
     private typealias Updates = [ExpiryQueue.ID: ExpiryQueue.Update]
 
     private struct Plan {
         let updates: Updates
         let due: [ExpiringKeys.Key]
-        /// Whether the feed may have another page.
         let isBehind: Bool
     }
 
@@ -25,11 +24,12 @@ package struct Expirer {
     private let keys: ExpiringKeys
     private let now: @Sendable () -> Instant
     private var queue: ExpiryQueue
-    /// When the queue was opened, and the server's total running time by then in milliseconds.
+    /// When the queue was opened, and the server's uptime by then (`running`), in milliseconds and
+    /// summed over restarts. Timers count in this uptime.
     private var opened: (running: UInt64, at: Instant)?
     private var saved = ExpiryQueue.Progress()
     private var position: FeedPosition = .beginning
-    /// `RuleCounts.lifetimeChanges` when the feed was last read to its end.
+    /// `changeCount` when the feed was last read to its end; nil if it has not been yet.
     private var followedChanges: Int?
     /// A wall clock reading that peers have confirmed, in milliseconds since 1970. The monotonic
     /// clock advances it, so a change of the system clock has no effect until peers confirm it.
@@ -96,11 +96,13 @@ package struct Expirer {
         }
     }
 
-    /// Saves the feed position and the running time that timers count. A crash loses the unsaved
-    /// time, so this saves after a tenth of the wait for the next timer, within `saveIntervals`.
+    /// Saves the feed position and the total uptime. A crash loses the unsaved uptime, which delays
+    /// the timers. So this saves after a tenth of the wait for the next one, within
+    /// `saveIntervals`.
     package mutating func saveProgress(isStopping: Bool) throws {
         guard opened != nil, store.writeRefusal == nil else { return }
-        // The store counts a transaction before it advances the feed, so the order matters.
+        // If no lifetime has changed, skip to the feed's end. Read that end first: the store raises
+        // `changeCount` before it extends the feed, so the count includes every change up to `end`.
         let end: FeedPosition = store.lastPosition
         if followedChanges == changes { position = max(position, end) }
         guard hasTimers || position != saved.position else { return }
@@ -112,11 +114,12 @@ package struct Expirer {
 
     private mutating func open() throws {
         saved = try queue.open()
-        // A rebuild invalidates the position. The scan that follows keeps the running timers.
+        // A rebuild of the database invalidates the position. Rereading the feed restarts no timer.
         position = try store.resume(saved.position, of: saved.epoch) ?? .beginning
         opened = (saved.running, now())
     }
 
+    /// Updates the timers of the keys in the feed's next page. Returns false at the feed's end.
     private mutating func follow() throws -> Bool {
         let count: Int = changes
         guard count != followedChanges else { return false }

@@ -48,7 +48,7 @@ struct ExpiringKeys: Sendable {
         let own: Ticket = store.identity.certificate.ticket
         let home: String
         // A key in a site's scope has that site as its home. If several sites share the scope, as
-        // central sites share `appSite`, the home is the site of the server that wrote the key.
+        // the centre's shards share their default site, the home is the site of the key's writer.
         if case .site(let site) = name.scope.audience, !own.isCentral || site != own.appSite {
             home = site
         } else {

@@ -4,13 +4,16 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 
-/// The expiry timers, as a priority queue of notes (local key-value entries in `NoteStore`).
+/// A persistent priority queue of expiry timers, in the server's local key-value store.
 ///
-/// Each key has one timer, and an entry in each of two indexes: one by the server's running time,
-/// and one by the wall-clock time that other servers have confirmed. One more note holds the
-/// progress, which changes in the same transaction as the timers.
+/// A timer has two deadlines: one in the server's uptime, and one in wall-clock time. Each has an
+/// index, ordered by time. The first byte of an entry's name gives its kind:
+///
+/// - 0: the `Progress`, which changes in the same transaction as the timers.
+/// - 1, then the hash of a record key: that key's timer.
+/// - 2 or 3, then a big-endian time and a timer's `ID`: an index entry.
 struct ExpiryQueue {
-    /// The name of a timer's note.
+    /// The name of a timer's entry.
     typealias ID = [UInt8]
     typealias Update = (old: ExpiryTimer?, new: ExpiryTimer?)
 
@@ -23,10 +26,10 @@ struct ExpiryQueue {
         var running: UInt64 = 0
         /// The timers reflect the change feed up to here.
         var position: FeedPosition = .beginning
+        /// Identifies the feed to which `position` belongs. A rebuild starts a new one.
         var epoch: [UInt8] = []
     }
 
-    /// The raw value is the first byte of an entry's name.
     private enum Index: UInt8, CaseIterable {
         case running = 2
         case confirmed = 3
@@ -59,10 +62,9 @@ struct ExpiryQueue {
         return timerPrefix + Blake2b.hash(writer.bytes).array.prefix(16)
     }
 
-    /// No timer wakes before this running time. It is nil if there are no timers.
+    /// No timer needs a check before this uptime. It is nil if there are no timers.
     var nextWake: UInt64? { earliest[.running] }
 
-    /// Whether a timer may be due, judged without reading the disk.
     func mayHaveWoken(at time: ExpiryTime) -> Bool {
         earliest.contains { index, first in index.now(time).map { first <= $0 } ?? false }
     }
@@ -81,7 +83,7 @@ struct ExpiryQueue {
         return Progress(running: running, position: position, epoch: epoch)
     }
 
-    /// Deletes the progress note first. If `open` finds that note missing, it finishes the removal.
+    /// Deletes the progress first. If `open` finds the progress missing, it finishes the removal.
     mutating func removeAll() throws {
         while case let page = try notes.page(.expiry, from: Self.progressName, limit: 4096),
             !page.isEmpty
@@ -150,7 +152,7 @@ struct ExpiryQueue {
         }
     }
 
-    /// Notes have no checksums of their own, and a flipped bit must not expire a key early.
+    /// The store does not checksum these entries, and a flipped bit must not expire a key early.
     private static func withChecksum(_ bytes: [UInt8]) -> [UInt8] {
         bytes + Blake2b.hash(bytes).array.prefix(checksumLength)
     }

@@ -6,8 +6,8 @@ internal import MeshRules
 internal import MeshTrust
 
 extension RecordSnapshot {
-    /// Counts how many of the sequence numbers that a change-feed consumer has skipped were log
-    /// entries that retention removed. The scope's purge lists name the removed records.
+    /// Counts the entries of an append-only namespace that expired before a change-feed consumer
+    /// read them. These are the skipped sequence numbers on the centre's lists of purged records.
     func expiredCount(
         among skipped: [Author: [ClosedRange<UInt64>]], in scope: Scope, root: RootDocument
     ) throws -> UInt64 {
@@ -15,7 +15,8 @@ extension RecordSnapshot {
         guard !states.isEmpty, let key = SystemNamespaces.policyKey(of: scope.namespace) else {
             return 0
         }
-        // In other kinds of namespace, purge lists name superseded versions, which nobody misses.
+        // Only append-only namespaces (merge kind `.log`) lose data by age. Elsewhere the purged
+        // records were already overwritten or deleted, so they do not count.
         let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
         guard PolicyDocument.ordered(bodies, root: root).first?.policy.merge == .log else {
             return 0

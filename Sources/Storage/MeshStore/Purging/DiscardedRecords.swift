@@ -16,7 +16,8 @@ package struct DiscardedRecords {
         DiscardArchive(decoding: try store.read { try $0.metadata(DiscardArchive.metadataKey) })
     }
 
-    /// The records that clients of this server may still read.
+    /// The records that clients may still read. If this site has left a group, the records of that
+    /// group's scopes are omitted.
     package func all(in namespace: String) throws -> [DiscardedRecord] {
         var all: [DiscardedRecord] = []
         try forEachPage { _, _, records in
@@ -28,7 +29,7 @@ package struct DiscardedRecords {
         return all
     }
 
-    /// Removes the erased and dropped records, and those that have expired by a trusted clock.
+    /// Deletes the records that fail `mayKeep` and, if the clock is trusted, the expired ones.
     package func prune(by clock: PurgeEvidence, using writer: StoreWriter) throws {
         try forEachPage { page, stored, records in
             var retained: [DiscardedRecord] = records.filter(isAllowed)
@@ -58,13 +59,14 @@ package struct DiscardedRecords {
         return min(DiscardArchive.period, .seconds(seconds))
     }
 
+    /// False if an operator has dropped the record's namespace or erased its key.
     private func isAllowed(_ record: DiscardedRecord) -> Bool {
         store.purging.drops[record.scope.namespace] == nil
             && store.purging.erasures[record.scope]?.covers(record.held.record, at: record.held.dot)
                 != true
     }
 
-    /// Visits the archive's pages, including any that a corrupt directory fails to list. A corrupt
+    /// Visits the archive's pages, including any that a corrupt page table fails to list. A corrupt
     /// page is reported, and passed to `body` without records.
     private func forEachPage(_ body: (Int, [UInt8]?, [DiscardedRecord]) throws -> Void) throws {
         let count: Int = try directory().pageSizes.count

@@ -8,9 +8,6 @@ internal import MeshTrust
 
 /// Removes the rows covered by erasures, an operator's signed orders to destroy some keys' records.
 /// Its methods block, so call them on a reader thread.
-///
-/// A *loser* is a commit that was set aside after a fork, in which one log got two conflicting
-/// histories. A file's *parts* are its chunk and upload marker records, which have their own keys.
 package struct Eraser: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -24,7 +21,8 @@ package struct Eraser: Sendable {
         return try store.read { snapshot in
             try all.filter { scope, erasures in
                 if try Self.isPending(erasures, of: scope, snapshot) { return true }
-                // Release 0.2.0 confirms an erasure without removing the parts of files.
+                // Release 0.2.0 confirms an erasure without removing the parts of files: their
+                // chunks and upload markers, which have keys of their own.
                 return try snapshot.metadata(Self.partsErasedKey(of: scope))
                     != Self.hash(of: erasures)
                     && snapshot.hasFileParts(in: scope)
@@ -39,10 +37,10 @@ package struct Eraser: Sendable {
         }
     }
 
-    /// Removes a scope's covered records: live, superseded, or in a commit that a fork discarded.
+    /// Removes a scope's covered records: live, superseded, or in a commit that lost a fork.
     ///
-    /// Erasures hold only hashes of keys, so this reads the whole scope. The keys remain in notices
-    /// (change feed entries without a record) until `PurgeJobs.forgetNotices` removes those.
+    /// Erasures contain only hashes of keys, so this reads the whole scope. The change feed's
+    /// notices of the removals still contain the keys, until the caller deletes those too.
     ///
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
     package func removeRows(
@@ -64,7 +62,7 @@ package struct Eraser: Sendable {
         for node in try store.logs.nodesWithLosers() {
             try trimLosers(of: node, in: scope, erasures)
         }
-        // Empty evidence means no trusted clock, so this removes erased records but none by age.
+        // The default conditions trust no clock, so this removes erased records but none by age.
         try DiscardedRecords(store).prune(by: PurgeEvidence(), using: writer)
     }
 
@@ -76,7 +74,7 @@ package struct Eraser: Sendable {
 
     private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
         let mesh = store.identity.root.meshID
-        // The paging cursor: the number of the last loser read, or 0 at the start.
+        // The paging cursor: the number of the last commit read, or 0 at the start.
         var after: UInt64 = 0
         while true {
             let page = try store.read {

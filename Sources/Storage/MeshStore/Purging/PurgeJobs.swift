@@ -51,16 +51,17 @@ package struct PurgeJobs: Sendable {
         ScopeLists(of: scope, try listRecords(of: scope))
     }
 
-    /// Returns the position (dot) of each log's last expired entry that was dated in the future. An
-    /// erasure covers records up to a timestamp, so it has to name these entries by position.
+    /// Returns each log's last entry that expired while its timestamp was in the future. An erasure
+    /// covers records up to a time, so it has to name these dots to reach backups of the entries.
     package func misdatedDots(in scope: Scope) throws -> [Dot] {
         let misdated: DotSet = try lists(of: scope).misdated
         if misdated.isEmpty { return [] }
-        // Ignore positions past a log's known end: a forged one would erase the key's later writes.
+        // Ignore dots past a log's known end: a forged one would erase the key's later writes.
         return misdated.intersection(try ScopeScan(scope, in: store) {}.known).ends
     }
 
-    /// Records the feed's current end in a stored `FeedTimeline`, which tells the age of positions.
+    /// Adds a sample (the time and the feed's end) to a stored `FeedTimeline`. The samples tell how
+    /// old a feed position is even after the clock has been set back.
     func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
         -> FeedTimeline
     {
@@ -80,7 +81,7 @@ package struct PurgeJobs: Sendable {
         store.purging.raiseHorizon(to: position)
     }
 
-    /// Deletes the feed's notices of removed records up to a position, and with them their keys.
+    /// Deletes the feed's notices of removed records, which contain their keys, up to a position.
     package func forgetNotices(through position: FeedPosition) throws {
         while let last = try store.read({
             try $0.lastRemoval(through: position, limit: Self.noticesPerJob)

@@ -42,13 +42,15 @@ struct PurgeListing {
         try run(&plan)
     }
 
-    /// - Returns: Whether a list has grown.
+    /// Passes each log's rows to the plan, and writes its selection. Returns whether a list grew.
     @discardableResult
     private func run(_ plan: inout some PurgePlan) throws -> Bool {
-        // After the loop, this holds the ends of the old logs that are no longer stored here.
+        // Old logs are deleted once they are empty, but a stale peer may still have their records,
+        // so the plan must cover them too. The loop leaves only those logs in this dictionary.
         var forgotten = scan.summarised
         for (log, head) in scan.logs {
             forgotten[log.author] = nil
+            // The plan calls the innermost closure if it needs all live versions of a row's key.
             let isFinished = try scan.read(log, through: head.frontier) { page in
                 try page.rows.allSatisfy { row in
                     try plan.add(row) {

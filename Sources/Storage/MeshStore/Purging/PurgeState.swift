@@ -20,13 +20,13 @@ package final class PurgeState: Sendable {
         case overflow
     }
 
-    /// The documents that have changed since the purger last looked.
+    /// What has changed since the purger's last run.
     struct PendingChanges {
         /// A policy or a revocation, which may concern any scope.
         var affectsAll = true
+        /// The audiences that have new purge lists or erasures.
         var audiences: Set<Audience> = []
-        /// The `_status` scopes in which a `PurgeClaim` (a request that the centre put records back
-        /// on its purge lists) may have been written or answered.
+        /// The `_status` scopes in which a `RelistRequest` may have been written or answered.
         var claims: Set<Scope> = []
 
         var isEmpty: Bool { !affectsAll && audiences.isEmpty && claims.isEmpty }
@@ -41,8 +41,10 @@ package final class PurgeState: Sendable {
 
     let pending = Mutex(PendingChanges())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
-    /// The scopes to purge again, because a revocation may have restored records on purge lists.
+    /// Revoking an author restores the records that it had superseded. Some of those may be on a
+    /// purge list, so the lists of these scopes must be applied again.
     let revokedScopes: Mutex<Set<Scope>> = Mutex([])
+    /// Keeps purged records out while a revocation has removed their purge lists.
     let barriers: PurgeBarriers
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
@@ -72,7 +74,7 @@ package final class PurgeState: Sendable {
     /// The dropped namespaces, each with the policy that dropped it.
     var drops: [String: PolicyDocument] { policies.withLock { $0.drops } }
 
-    /// The newest policy that this server has ever held, even if its record has since been lost.
+    /// The newest policy that this server has ever stored, even if its record has since been lost.
     func newestPolicy(of namespace: String) -> PolicyDocument? {
         policies.withLock { $0.newest[namespace] }
     }
@@ -100,12 +102,11 @@ package final class PurgeState: Sendable {
         horizonPosition.withLock { $0 = max($0, position) }
     }
 
-    /// Gives a transaction the removals that it has to enforce.
     func constrain(_ context: inout RuleContext) {
         (context.erasures, context.drops, context.barriers) = (erasures, drops, barriers.all)
     }
 
-    /// Call this after a commit and before the next transaction.
+    /// Updates the blocklists and queues work for the purger. Call it before the next transaction.
     func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
         defer { notifyPurger(of: outcome) }
         try barriers.note(outcome, in: records)

@@ -22,7 +22,8 @@ struct PurgeSweep {
     let scan: ScopeScan
 
     /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
-    /// - Returns: False if a listed record stays live, as when it has not expired by this clock.
+    /// - Returns: False if a listed record stays live, such as a log entry that is still too young
+    ///   by this server's clock.
     func run(noting findings: inout PurgeLedger.Findings, onLiveValues: (DotSet) throws -> Void)
         throws
         -> Bool
@@ -45,11 +46,13 @@ struct PurgeSweep {
                 if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
                     isComplete = false
                 }
-                // Hiding a tombstone adds no feed entry, so earlier cursors must become invalid.
+                // A hidden tombstone leaves the change feed, so a consumer with an earlier cursor
+                // would miss the deletion. Raising the feed's horizon invalidates such cursors.
                 let tombstones = actions.filter { $0.0.isLive && $0.0.held.record.kind == .delete }
                 if let last = tombstones.map(\.0.position).max() {
                     try writer.purges.raiseHorizon(to: last)
                 }
+                // Even without rows, the job deletes empty commits and old empty logs.
                 let mayBeEmptyLog = page.rows.isEmpty && scan.summarised[log.author] != nil
                 if !actions.isEmpty || page.hasEmptyCommits || mayBeEmptyLog {
                     for part in Self.split(actions) {
@@ -58,6 +61,7 @@ struct PurgeSweep {
                 }
                 return true
             }
+            // No peer can resend a purged record, so stop trying to repair the corrupt ones.
             if head.firstHole != nil { try writer.purges.run(.forgetHoles(log, listed)) }
         }
         return isComplete
@@ -78,7 +82,7 @@ struct PurgeSweep {
     }
 
     /// Restores the hidden rows that are no longer listed, because the list's author was revoked.
-    /// Values in `barrier`, which this server still treats as purged, stay hidden.
+    /// Values in `blocklist`, which this server still treats as purged, stay hidden.
     func restoreUnlisted(except barrier: DotSet) throws {
         // A hidden row is stored as if a record of a placeholder author had superseded it.
         let hider = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)

@@ -9,8 +9,8 @@ internal import Synchronization
 /// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
 ///
 /// Central servers write purge lists, which name the records to remove, and every server deletes
-/// the listed records. If the lists are lost because their author is revoked, site servers write
-/// claims, which ask the centre to list those records again.
+/// the listed records. If lists are lost because their author is revoked, site servers write relist
+/// requests into their `_status` scopes, which ask the centre to list those records again.
 package struct Purger: Sendable {
     /// How long the feed keeps the notice that a record was removed.
     private static let noticeLifetime = Duration.seconds(30 * 86_400)
@@ -44,6 +44,7 @@ package struct Purger: Sendable {
 
     /// Purges the scopes that are due, and prunes the archive of `DiscardedRecords`.
     ///
+    /// - Parameter conditions: Whether the clock can be trusted, and which peers are in sync.
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
     /// - Throws: The first failure. The other scopes still run, and a failed scope is retried.
     package mutating func run(_ evidence: PurgeEvidence, pause: @escaping () throws -> Void) throws
@@ -53,7 +54,7 @@ package struct Purger: Sendable {
             exchange(&$0, with: PurgeState.PendingChanges(affectsAll: false))
         }
         let isCentral: Bool = store.identity.certificate.ticket.isCentral
-        // The answer to a claim may concern any scope of a site.
+        // A scope without a timer is due. The answer to a relist request may concern any scope.
         if changes.affectsAll || (!isCentral && !changes.claims.isEmpty) { timers = [:] }
         timers = timers.filter {
             !changes.audiences.contains($0.key.audience) && !changes.claims.contains($0.key)
@@ -96,7 +97,8 @@ package struct Purger: Sendable {
         if let failure { throw failure }
     }
 
-    /// - Returns: the time until the scope is due again; nil if it has no work.
+    /// Purges an application's scope, or reviews the relist requests in a built-in `_status` scope.
+    /// Returns the time until the scope is due again, or nil if it has no work.
     private mutating func work(
         on scope: Scope, _ evidence: PurgeEvidence, pause: @escaping () throws -> Void
     ) throws -> Duration? {
@@ -126,6 +128,8 @@ package struct Purger: Sendable {
 
     private func forgetOldNotices(at now: UInt64) throws {
         let lifetime = Self.noticeLifetime
+        // A feed position is normally a time. If positions are ahead of the clock, the timeline's
+        // samples tell which of them are old enough.
         let timeline = try writer.purges.timeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let dated = timeline.position(aged: lifetime, at: now)

@@ -8,9 +8,13 @@ internal import Synchronization
 
 /// Runs the steps of retention that are due for one scope.
 ///
-/// 1. `ListRecovery` restores lost entries of the purge lists, which name the records to remove.
+/// The centre names obsolete records in replicated *purge lists*, and every server removes them.
+/// Revoking a central server can void its lists, which may be forged. So each server keeps a
+/// *ledger* of what was listed, and of whether it could verify that those records were obsolete.
+///
+/// 1. `PurgeListRecovery` uses the ledger to replace lost lists.
 /// 2. On a central server, `PurgeListing` adds expired records to the lists.
-/// 3. `PurgeSweep` removes the listed records, and the local `PurgeLedger` remembers them.
+/// 3. `PurgeSweep` hides or deletes the listed records, and the ledger is updated.
 struct ScopePurge {
     /// The longest delay before a postponed round is retried.
     private static let retry = Duration.seconds(300)
@@ -72,6 +76,7 @@ struct ScopePurge {
         store.purging.obstacles.withLock { $0[scope] = obstacle }
     }
 
+    /// Step 2. It is postponed while the clock is untrusted or a replica's release cannot purge.
     private mutating func extendLists(_ evidence: PurgeEvidence) throws -> Duration {
         let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
         guard rule.retention != .forever, writer.purges.mayList(scope) else {
@@ -102,7 +107,8 @@ struct ScopePurge {
         return rule.interval
     }
 
-    /// Dates records by their arrival here, not by their timestamps: they may have waited offline.
+    /// Lets the rule tell when records arrived even after the clock was set back. It would
+    /// otherwise use their timestamps, and records from a long-offline site would expire too soon.
     private func withTimeline(_ rule: PurgeRule, _ evidence: PurgeEvidence) throws -> PurgeRule {
         let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
         guard evidence.canMeasure(span) else { return rule }
@@ -112,8 +118,9 @@ struct ScopePurge {
         return dated
     }
 
-    /// - Returns: False if the round has to be repeated soon.
+    /// Adds the records that are due to the lists. Returns false if it has to be repeated soon.
     private func run(_ listing: PurgeListing, mayWait: Bool) throws -> Bool {
+        // Without a period, the namespace is dropped, as of when its newest policy arrived here.
         guard let period = listing.rule.retention.period?.duration else {
             try listing.listEverything(
                 droppedAt: store.permanent.arrival(of: documents.first, among: policies))
@@ -131,11 +138,13 @@ struct ScopePurge {
         return true
     }
 
+    /// Step 3. It runs once per interval, and at once when its inputs change.
     private mutating func sweep() throws -> Duration {
         let (rule, records) = (
             rule(at: store.milliseconds), try writer.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
+        // A revocation may have restored listed records, so make the sweep due.
         if store.purging.revokedScopes.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
             try writer.purges.run(.metadata(progressKey, progress.encoded))
@@ -151,11 +160,12 @@ struct ScopePurge {
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
-        // Revoking a central server removes its lists, so the records that they named may return.
-        // Any revocation triggers this check: just after an upgrade, the ledger cannot show a loss.
+        // Restore the hidden records whose lists were lost. Check after any revocation, because
+        // records hidden by release 0.2.0 are not in the ledger.
         if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }
+        // If this server is behind, wait for the new values before hiding the old ones.
         if let newest = lists.newest, documents.first?.policy.merge != .log {
             if rule.mustWait(
                 for: newest.list, arrived: newest.position, knownCount: scan.knownCount)
@@ -170,9 +180,10 @@ struct ScopePurge {
             }
         }
         if rule.verificationDelay > .zero {
-            // Unknown records cannot be confirmed as obsolete, so the ledger marks them disputed.
+            // This server cannot verify that a record is obsolete if it has not received it yet.
             ledger.value.dispute(lists.listed.subtracting(scan.known), at: rule.now)
         }
+        // Apply the lists. A live value is doubted too, and that is saved before it is hidden.
         var findings = PurgeLedger.Findings()
         let isComplete: Bool = try sweep.run(noting: &findings) { live in
             ledger.value.dispute(live, at: rule.now)

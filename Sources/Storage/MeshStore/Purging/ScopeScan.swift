@@ -24,7 +24,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// The ends of nodes' earlier logs, from *summaries*: empty commits that list those ends.
+    /// Where nodes' earlier logs end, by their signed summaries. Such a log may be deleted here.
     let summarised: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 
@@ -62,7 +62,7 @@ struct ScopeScan {
     /// The records that were written, as far as this server knows.
     var known: DotSet { DotSet(through: ends) }
 
-    /// The size of `known`.
+    /// The size of `writtenDots`.
     var knownCount: UInt64 { UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) }) }
 
     /// The members of a set that have a row, live or not.

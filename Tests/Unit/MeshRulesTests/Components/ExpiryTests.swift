@@ -66,7 +66,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
 
 /// Servers take turns of five seconds to delete an expired key, so that usually only one does.
 @Suite struct `The expiry duty` {
-    /// The first second at which server 5 expires a key that server 9 of the shop wrote.
+    /// The first second at which server 5 expires a key that server 9 of the site wrote.
     private func turn(at site: String, shop: [ExpiryDuty.Peer]?) throws -> Int? {
         let peers: [String: [ExpiryDuty.Peer]] = shop.map { ["shop": $0] } ?? [:]
         let duty = ExpiryDuty(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
@@ -89,7 +89,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
     }
 
     @Test func `falls to the centre only if the site is in sync or gone`() throws {
-        // A shop that has not synchronised since the deadline may have renewed the key. If it has
+        // A site that has not synchronised since the deadline may have renewed the key. If it has
         // synchronised, the centre gives it 60 s to delete the key itself.
         #expect(try turn(at: "hq", shop: [peer(9)]) == nil)
         #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(2000))]) == nil)

@@ -5,14 +5,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Restores the entries that a scope's purge lists have lost, as when their author is revoked.
+/// Repairs a scope's purge lists, which name the records that retention removes.
 ///
-/// The lists name the records that retention removes, and the `PurgeLedger` is this server's local
-/// history of them. A central server lists the lost entries again itself. A site server writes a
-/// `PurgeClaim`, which asks the centre to do so.
-///
-/// Meanwhile a *barrier* makes this server refuse the purged records if a peer sends them again. A
-/// *misdated* entry is an expired log entry whose timestamp was in the future.
+/// Revoking a central server can void its lists, and a stale peer could then bring deleted values
+/// back. The `PurgeLedger`, this server's local history of the lists, shows which records have left
+/// them and are verified to be obsolete. A central server lists those again itself. A site server
+/// asks the centre to do so, in a `RelistRequest`. Meanwhile a local blocklist keeps them out.
 struct ListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -38,18 +36,20 @@ struct ListRecovery {
         return [claimDelay, rule.hold].first { $0 > elapsed }.map { $0 - elapsed } ?? rule.interval
     }
 
-    /// A site waits this long before it claims, as another central server usually relists first.
+    /// A site waits this long before it asks, as another central server usually relists first.
     private var claimDelay: Duration { rule.hold / 10 }
     private var barriers: PurgeBarriers { store.purging.barriers }
 
     private func relist(_ ledger: inout PurgeLedger, in lists: ScopeLists, revokedCentres: Int)
         throws
     {
-        // A central server that was just revoked may have listed records that are not obsolete.
         let mayBeForged: Bool = ledger.note(revokedCentres: revokedCentres)
+        // Side lists name the log entries that expired with a future timestamp. Restore those too.
         let hasLostMisdated: Bool = !ledger.misdated.subtracting(lists.misdated).isEmpty
         guard mayBeForged || hasLostMisdated || !ledger.lost.isEmpty else { return }
         let scan = try ScopeScan(scope, in: store, pause: pause)
+        // A revoked central server may have listed records that are not obsolete, and this server
+        // may have copied them into its own lists. Remove those, then add back what was lost.
         if mayBeForged, let trusted = ledger.trusted(among: scan.known) {
             barriers.set(ledger.entries, for: scope, generation: barriers.generation)
             try writer.purges.write(lists.requests(keeping: trusted, knownCount: scan.knownCount))
@@ -60,11 +60,14 @@ struct ListRecovery {
         ledger.compare(with: try writer.purges.lists(of: scope), under: rule)
     }
 
+    /// Checks for an answer to the open request, and writes the next request if one is needed.
     private func claim(_ ledger: inout PurgeLedger) throws {
         let (home, node): (Scope, NodeID) = (CopyCodec.scope(at: store.site), store.author.node)
         if !ledger.claimed.isEmpty {
             let name = KeyName(scope: home, key: try PurgeClaim.key(of: scope, by: node))
             let versions: [HeldVersion] = try store.read { try $0.versions(of: name).map(\.held) }
+            // The centre answers by deleting the request. So a version by this node means that it
+            // is still open, and a version by a central server is the answer.
             if versions.contains(where: { $0.dot.author.node == node }) { return }
             let isAnswered: Bool = try versions.contains {
                 try store.certificates.latest(of: $0.dot.author.node)?.ticket.isCentral == true
@@ -78,8 +81,8 @@ struct ListRecovery {
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
-        // Claim this server's own records first: the claims of other servers may be waiting for it
-        // to vouch for them.
+        // Ask for this server's own records first. A centre that never saw the lists relists a
+        // member's records only at that member's request, so other requests may depend on this one.
         let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
         let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
         try writer.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])

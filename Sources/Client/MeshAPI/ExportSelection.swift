@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The data that a sink connector exports, and must therefore erase from its external target. It
-/// confirms erasures in one receipt record per scope, because there can be thousands of scopes.
+/// The data that a sink connector exports, and must therefore erase from its external target.
+///
+/// The sink reports this selection in its status. It confirms erasures separately, in one receipt
+/// record per scope, because there can be thousands of scopes.
 package struct ConnectorErasures: Codable, Equatable, Sendable {
     package var namespaces: [String]
     /// An empty list selects all sites.
     package var sites: [String]
-    /// The sink has delivered scopes of these namespaces that it no longer selects.
+    /// Namespaces with scopes that the sink exported earlier but no longer selects.
     package var former: [String]
 
     package init(namespaces: [String], sites: [String], former: [String] = []) {
@@ -18,13 +20,13 @@ package struct ConnectorErasures: Codable, Equatable, Sendable {
         namespaces.contains(namespace) && (sites.isEmpty || site.map(sites.contains) ?? true)
     }
 
-    /// A receipt's key is this prefix and the scope. Its value is the entry `erasures` of that
-    /// scope's feed progress.
+    /// A receipt has the key `erased/BRIDGE/CONNECTOR/SCOPE`. Its value is an `ErasureProgress` as
+    /// text: the count and checksum of the erasures that the sink has delivered.
     package static func receiptPrefix(bridge: String, connector: String) -> String {
         "erased/\(bridge)/\(connector)/"
     }
 
-    /// A key of this prefix and `ERASURE/BRIDGE` marks an erasure that the target has refused. The
-    /// bridge comes last, because a standby bridge takes over under another name.
+    /// The key `unerased/CONNECTOR/ERASURE_ID/BRIDGE` marks an erasure that the target has refused.
+    /// The bridge comes last, because a standby bridge takes over under another name.
     package static func refusalPrefix(connector: String) -> String { "unerased/\(connector)/" }
 }

@@ -6,12 +6,11 @@ internal import MeshReplication
 internal import MeshTrust
 
 extension PurgeEvidence {
-    /// How recently a site must have proved that it holds the same as this server.
+    /// How recently a site must have proved that it stores the same records as this server.
     private static let agreementAgeMax: Duration = .seconds(600)
 
-    /// Gathers what decides whether old records may be purged (removed for good): whether the clock
-    /// is trustworthy, which servers may run a release that cannot purge (`outdated`), and which
-    /// have left or belong to a site that is in sync with this server (`settled`).
+    /// Gathers what a central server must know before it has old records removed for good: whether
+    /// its clock is right, whether all servers can purge, and whether it may be missing records.
     init(
         clock: HostClock, links: LinkTable, keepAlive: KeepAlive, progress: PeerProgress,
         membership: Membership, reports: ReportTable, at now: Instant
@@ -26,6 +25,8 @@ extension PurgeEvidence {
         outdated = members.filter { Self.mayBeOutdated($0, report: reports.all[$0.node]) }
             .sorted { $0.node < $1.node }.map { ($0.node, $0.site, $0.isCentral) }
 
+        // A site counts as synced if one of its servers recently had the same records as this one,
+        // and none of them reports that it is corrupt, behind or cloned (`copied`).
         let inSync: [Link] = links.unordered.filter { link in
             guard let proven = progress.lastInSync(link.node) else { return false }
             return proven >= link.since && now.since(proven) <= Self.agreementAgeMax
@@ -40,8 +41,8 @@ extension PurgeEvidence {
         settled = Set(done.map(\.node) + [links.own.node])
     }
 
-    /// Whether a member may run a release that cannot purge. An unreachable server that has never
-    /// reported does not block a purge, because it may never return.
+    /// Whether a member may run a release that cannot purge. Such releases report no wire version.
+    /// An unreachable server without a report does not block purging, because it may never return.
     private static func mayBeOutdated(_ member: Member, report: ReportTable.Entry?) -> Bool {
         if member.isFormer { return false }
         guard let report else { return member.state != .away }

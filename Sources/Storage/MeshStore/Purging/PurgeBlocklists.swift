@@ -5,14 +5,14 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Holds each scope's barrier: the purged records that must not be accepted from peers again.
+/// Each scope's fallback blocklist of purged records, which must not be accepted from peers again.
 ///
-/// Normally the *purge lists*, which central servers write, name those records. Revoking such a
-/// server removes its lists. The barrier then blocks everything in the `PurgeLedger`, this server's
-/// local history of the lists, until the purger has compared the ledger with the remaining lists.
-/// No stale value can enter meanwhile.
+/// A blocklist is normally empty, because the centre's replicated *purge lists* name those records.
+/// But revoking a central server can remove its lists. Before the next transaction, the blocklist
+/// is then filled from the `PurgeLedger`, this server's local history of the lists. The background
+/// `Purger` later narrows it to the records that still need blocking.
 final class PurgeBarriers: Sendable {
-    /// The name of a metadata value that is non-empty while any scope has a barrier.
+    /// Names a metadata value that is non-empty while any scope has a blocklist ("barrier").
     private static let metadataKey: String = "barriers"
 
     private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
@@ -24,10 +24,10 @@ final class PurgeBarriers: Sendable {
 
     var all: [Scope: DotSet] { sets.withLock { $0 } }
 
-    /// This changes whenever a revocation removes purge lists.
+    /// How many transactions have lost purge lists to a revocation.
     var generation: Int { listRemovals.load(ordering: .sequentiallyConsistent) }
 
-    /// Has no effect if lists were removed since `generation`, as the barrier may be incomplete.
+    /// Does nothing if more lists were lost since the caller read `lossCount`: its set is outdated.
     func set(_ barrier: DotSet, for scope: Scope, generation: Int) {
         sets.withLock {
             if generation == self.generation { $0[scope] = barrier.isEmpty ? nil : barrier }
@@ -37,6 +37,7 @@ final class PurgeBarriers: Sendable {
     /// Call this after a commit and before the next transaction.
     func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
         guard !outcome.revoked.isEmpty else { return }
+        // A revocation reports the scopes that it has changed, rather than single keys.
         let affected: Set<Scope> = outcome.touched.wholeScopes
         guard affected.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
         listRemovals.add(1, ordering: .sequentiallyConsistent)

@@ -5,10 +5,10 @@ package import MeshReplication
 
 /// A site server's request that the centre put obsolete records back on its purge lists.
 ///
-/// Purge lists name the records that all replicas remove. They are lost if the central server that
-/// wrote them is revoked, and a stale replica could then bring those records back.
+/// Purge lists name the records that all replicas remove. Revoking a central server can void its
+/// lists, and a stale replica could then bring those records back. The stored format calls this
+/// request a "purge claim".
 package struct PurgeClaim: Sendable {
-    /// What the central server that validates a claim knows.
     package struct Evidence {
         /// The records that the central server has seen in a purge list.
         package var onceListed = DotSet()
@@ -16,11 +16,10 @@ package struct PurgeClaim: Sendable {
         package var known = DotSet()
         /// The records for which it has rows, live or not.
         package var stored = DotSet()
-        /// The authors for whom the claimant may speak: itself, and those that left or are revoked.
+        /// The requester and the nodes that left or are revoked. Other authors must ask themselves.
         package var represented: Set<NodeID> = []
-        /// How long the claim has waited here.
         package var age: Duration = .zero
-        /// Whether a central server was revoked within `PurgeLedger.claimPeriod`.
+        /// Whether a central server was revoked within `PurgeLedger.relistPeriod`.
         package var hasLostCentre: Bool = false
 
         package init() {}
@@ -30,13 +29,13 @@ package struct PurgeClaim: Sendable {
     private static let contentType: String = "application/vnd.mesh.purge-claim"
     /// This many fit in a record even if each belongs to another log.
     private static let rangesMax: Int = 1000
-    /// How long the centre waits for missing logs and for the claims of their authors.
+    /// How long the centre waits for missing logs, and for requests from their authors.
     private static let timeout: Duration = .seconds(86_400)
 
     package let scope: Scope
     package let entries: DotSet
 
-    /// Claims as many of the entries as fit in a record.
+    /// Requests as many of the dots as fit in a record.
     package init(firstOf entries: DotSet, in scope: Scope) {
         (self.scope, self.entries) = (scope, entries.prefix(rangeCount: Self.rangesMax))
     }
@@ -69,13 +68,15 @@ package struct PurgeClaim: Sendable {
         Write(.put, try Self.key(of: scope, by: node), contentType: Self.contentType, body: encoded)
     }
 
-    /// Checks the claim against the centre's own knowledge, since the claimant may be compromised.
+    /// Checks the request against what the centre knows, since the requester may be compromised.
     ///
-    /// - Returns: The records to list, and whether the rest is refused for good.
+    /// - Returns: The records to list again. `isFinal` is false if waiting may confirm more.
     package func validate(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
-        // A record that was never seen in a list is confirmed only if it is missing here, a central
-        // server was revoked, and its author is the claimant or is gone.
         let seen: DotSet = entries.intersection(evidence.onceListed)
+        // The successor of a revoked central server may never have seen the lists. But peers send
+        // it a log without the purged records, so a record that is missing from a received range
+        // was presumably purged. A relay could also have lost it, so its author must be the
+        // requester or have left the mesh.
         let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
         let gaps: DotSet = absent.intersection(evidence.known)
         let certain = DotSet(

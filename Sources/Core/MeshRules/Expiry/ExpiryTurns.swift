@@ -11,7 +11,7 @@ package struct ExpiryDuty: Sendable {
     package struct Peer: Sendable {
         let node: NodeID
         let isAlive: Bool
-        /// How long ago it proved to hold the same records as this server.
+        /// How long ago it proved to store the same records as this server; nil if it never has.
         let syncAge: Duration?
 
         package init(_ node: NodeID, isAlive: Bool, syncAge: Duration?) {
@@ -32,7 +32,7 @@ package struct ExpiryDuty: Sendable {
         (self.node, self.site, self.uptime, self.peers) = (node, site, uptime, peers)
     }
 
-    /// - Parameter home: The site of the key's scope, or in a shared scope that of its writer.
+    /// - Parameter homeSite: The site of the key's scope, or in a shared scope that of its writer.
     package func mayExpire(writtenBy writer: NodeID, home: String, overdue: Duration) -> Bool {
         var left: Duration = overdue
         if home != site, let servers = peers[home] {

@@ -19,12 +19,11 @@ package struct PurgeEvidence: Sendable {
     /// Nothing is known, so nothing is purged by age.
     package init() {}
 
-    /// Whether `now` can be trusted to measure a period.
     package func canMeasure(_ period: Duration) -> Bool {
         isClockConfirmed || clockSteadyFor >= period
     }
 
-    /// A server that may hold a scope and would not purge it.
+    /// A server that may store a scope and would not purge it.
     package func outdatedHolder(of scope: Scope) -> NodeID? {
         guard case .site(let site) = scope.audience else { return outdated.first?.node }
         return outdated.first { $0.isCentral || $0.site == site }?.node

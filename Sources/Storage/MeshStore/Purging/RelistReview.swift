@@ -5,12 +5,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Reviews a site's purge claims at a central server, and deletes those that it has decided.
+/// Answers a site's `RelistRequest`s at a central server.
 ///
-/// Purge lists name the records that retention removes, and are lost if their author is revoked. A
-/// `PurgeClaim` is a site server's request to list such records again.
+/// Purge lists name the records that retention removes, and can be lost if their author is revoked.
+/// A site server then asks to have those records listed again, by writing a request into its site's
+/// `_status` scope. The centre lists what it can confirm, and answers by deleting the request.
 struct ClaimReview {
-    /// Limits one run, so that a flood of claims from a stolen server cannot stall retention.
+    /// Limits one run, so that a flood of requests from a stolen server cannot stall retention.
     private static let claimsPerRun: Int = 256
     private static let retryMin: Duration = .seconds(2)
     private static let retryMax: Duration = .seconds(3600)
@@ -21,10 +22,11 @@ struct ClaimReview {
     let now: UInt64
     /// Whether a central server was revoked recently, so that its purge lists may be lost.
     let hasLostCentre: Bool
+    /// Called between steps. It may wait, or throw to end the work.
     let pause: () throws -> Void
 
-    /// - Returns: when to look at the remaining claims again; nil if there are none.
-    /// - Throws: if a purge list overflows, but only after the other claims are reviewed.
+    /// - Returns: when to look at the remaining requests again; nil if there are none.
+    /// - Throws: if a purge list overflows, but only after the other requests are reviewed.
     func run(in statusScope: Scope) throws -> Duration? {
         let states: [KeyState] = try store.list(
             statusScope, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
@@ -37,7 +39,7 @@ struct ClaimReview {
         }
         if let overflow { throw overflow }
         let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
-        // Back off as the claims grow older: wait for a quarter of the newest claim's age.
+        // Back off as the requests grow older: wait for a quarter of the newest one's age.
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 
@@ -48,12 +50,13 @@ struct ClaimReview {
         try writer.purges.write([WriteRequest(scope: statusScope, writes: [tombstone])])
     }
 
-    /// - Returns: false if this server cannot decide all of the claim yet.
+    /// Lists the confirmed part of a request. Returns false if the rest cannot be decided yet.
     private func review(_ version: StoredVersion) throws -> Bool {
         let claimant: NodeID = version.dot.author.node
         let claim: PurgeClaim? = store.attempt("read a purge claim") {
             try PurgeClaim(decoding: version.record.body)
         }
+        // Refuse a request under another node's key, or for a scope its author could never read.
         guard let claim, writer.purges.mayList(claim.scope),
             try version.record.key == PurgeClaim.key(of: claim.scope, by: claimant),
             let certificate = try store.certificates.latest(of: claimant),
@@ -62,6 +65,9 @@ struct ClaimReview {
         let lists: ScopeLists = try writer.purges.lists(of: claim.scope)
         if claim.entries.subtracting(lists.listed).isEmpty { return true }
 
+        // The requester may be compromised, so gather this server's own knowledge. A record is
+        // confirmed if the local history of the lists (the ledger) has it. After a central server's
+        // revocation, it also suffices that an eligible author wrote it and it is not stored here.
         let scan = try ScopeScan(claim.scope, in: store, pause: pause)
         let ledger: PurgeLedger = try store.read { try StoredLedger(of: claim.scope, in: $0).value }
         var evidence = PurgeClaim.Evidence()

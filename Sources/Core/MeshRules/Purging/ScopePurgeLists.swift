@@ -3,18 +3,21 @@
 package import MeshCore
 package import MeshReplication
 
-/// All purge lists of one scope. A purge list is a replicated record in which the centre names the
-/// sequence numbers that every server should remove. Each list covers `PurgeList.span` sequence
-/// numbers of one node, and stores `knownCount`: how many records of the scope its writer knew.
+/// Reads and updates all purge lists of one scope. A purge list is a replicated record in which the
+/// centre names the sequence numbers that every server should remove.
+///
+/// Each updated list gets a `frontierSum`: how many records had been written to the scope, as far
+/// as its author knew. A server with a lower count knows that it should catch up before it purges.
 package struct ScopeLists: Sendable {
     /// A list would not fit in a record.
     package struct Overflow: Error {}
 
     private let scope: Scope
     private var lists: [RecordKey: PurgeList] = [:]
+    /// The records to remove.
     package let listed: DotSet
-    /// Each log's last expired entry that was dated in the future. Erasures must name these entries
-    /// explicitly, because an erasure's time limit does not cover them.
+    /// Each log's last entry that expired while its timestamp was in the future. An operator's
+    /// order to erase keys up to some time would miss backups of them, so it names these dots too.
     package let misdated: DotSet
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
@@ -73,6 +76,7 @@ package struct ScopeLists: Sendable {
         return try requests(writing: shrunk, knownCount: knownCount)
     }
 
+    /// Packs the changed lists into requests that each fit in one commit.
     private func requests(
         writing changed: [RecordKey: PurgeList], knownCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {
@@ -94,7 +98,7 @@ package struct ScopeLists: Sendable {
         return batches.map { WriteRequest(scope: PurgeList.scope(for: scope), writes: $0.writes) }
     }
 
-    /// Splits a set at multiples of `PurgeList.span`, and keys each part by the list that holds it.
+    /// Splits a set into the parts that belong to each list.
     private func split(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
         var parts: [RecordKey: SequenceSet] = [:]
         for range in set.prefix(through: RuleLimits.purgedSequenceMax).ranges {
