@@ -7,46 +7,49 @@ internal import MeshTrust
 
 /// The work that jobs leave for the later phases of their transaction, because it needs more reads.
 ///
-/// Components only add to it. `RecordTransaction` takes one maintenance job after another from it.
-///
-/// A log's first commit holds its *lineage*: the node's earlier logs whose records it may
-/// supersede. A *lineage summary* is a log without records that lists old logs, so they can be
-/// dropped.
+/// For example, a job that stores a revocation has not loaded the revoked node's logs, so it only
+/// queues the revocation here. After the jobs, `RecordTransaction` takes the queued work in turn.
+/// Much of it results from a *fork*: an author has signed two commits with the same sequence
+/// numbers, and the losing commit is removed.
 struct FollowUps {
     /// The requests that may have been applied twice.
     var retries: RetryRepair
+    /// Finds this node's records that were overwritten unseen because of a fork, to archive them.
     var forkLosses: ForkLosses = ForkLosses()
     /// The revocations that took effect in this transaction.
     private(set) var revocations: [Revocation] = []
-    /// Whether the store has to reload the namespace policies.
     private(set) var touchesPolicies: Bool = false
-    /// Whether records of revocations were removed with a commit that lost a fork.
+    /// Whether a losing commit was removed from the scope that stores revocations.
     private(set) var hasLostRevocations: Bool = false
 
     /// The first sequence number of each of this node's commits that was found corrupt.
     private var corruptCommits: [LogName: Set<UInt64>] = [:]
-    /// Nodes whose enrolment keys were retired.
     private var retiredNodes: Set<NodeID> = []
     /// Logs of revoked nodes whose inventory (list of valid commits) has arrived.
     private var inventoriedLogs: Set<LogName> = []
     /// Sequence numbers whose records no longer supersede others, after a fork or a revocation.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
+    /// Nodes for which a log's first commit was replaced or removed. That commit has the log's
+    /// *lineage*, the list of earlier logs that it follows, so their records may be live again.
     private var changedLineages: Set<LogFamilyID> = []
+    /// Logs that a revocation has shortened, so that their heads must move back.
     private var truncatedLogs: Set<LogName> = []
+    /// Records that this node must write again under new sequence numbers.
     private var rewrites: [Rewrite] = []
-    /// Logs that may now be empty and covered by a lineage summary.
+    /// Old logs that may have no records left, for `EmptyLogRemoval` to check.
     private var removalCandidates: Set<LogName> = []
 
     init(retries: RetryRepair = RetryRepair()) { self.retries = retries }
 
     // MARK: Adding work
 
-    /// Acts on a record that became live, if it is a policy, an inventory list or a revocation.
+    /// Acts on a record that became live, if it is a policy, part of an inventory or a revocation.
     mutating func noteLive(
         _ record: Record, of scope: Scope, root: RootDocument, in work: inout Workspace
     ) {
         guard scope.isBuiltIn else { return }
         if scope == NamespacePolicy.scope { touchesPolicies = true }
+        // An inventory's key is the hash of its content, so only the key's first version is news.
         if scope.namespace == Inventory.namespace,
             let log = work.revoked.log(ofList: Inventory.name(of: record.body)),
             work.live(record.key, in: scope).count == 1
@@ -78,9 +81,9 @@ struct FollowUps {
             min(known.lowerBound, range.lowerBound)...max(known.upperBound, range.upperBound)
     }
 
-    /// Notes that a node's lineage in a scope has changed, which may revive its superseded records.
     mutating func noteChangedLineage(of family: LogFamilyID) { changedLineages.insert(family) }
 
+    /// Queues the restoration of what a revoked node's removed records had superseded.
     mutating func noteFinished(_ cleanup: RevocationCleanup) {
         for (log, range) in cleanup.removed {
             restoreRecords(supersededBy: range, of: log)
@@ -132,7 +135,8 @@ struct FollowUps {
 }
 
 extension Workspace {
-    /// Makes a commit the last of its log. A lineage summary may make the node's logs removable.
+    /// Makes a commit the last of its log. If the commit is a summary, which lists old logs so that
+    /// they can be deleted, all logs of its node become candidates for removal.
     mutating func moveHead(
         to header: CommitHeader, _ signature: Signature, in mesh: MeshID, followUps: inout FollowUps
     ) {

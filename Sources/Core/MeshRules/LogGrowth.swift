@@ -8,7 +8,7 @@ package struct LogGrowth: Sendable {
     /// This is nil if a log has changed in any other way, so that all have to be counted again.
     package private(set) var byScope: [Scope: UInt64]? = [:]
 
-    /// - Parameter family: The logs of the same node before the change; nil if they were not read.
+    /// - Parameter nodeLogs: The node's logs before the change; nil if they were not read.
     mutating func move(_ log: LogName, to frontier: UInt64, in family: LogFamily?) {
         let generation: WriterGeneration = log.author.generation
         let before: UInt64 = family?.heads[generation]?.frontier ?? 0
@@ -23,7 +23,7 @@ package struct LogGrowth: Sendable {
         if sum.overflow { byScope = nil } else { byScope?[log.scope] = sum.partialValue }
     }
 
-    /// Forces a recount if a change may alter the totals. Do not call this for a `.head` change
+    /// Forces a recount if a change may alter the totals. Do not call this for a `.setHead` change
     /// that `move` has already counted.
     mutating func add(_ change: StoreChange) {
         switch change {

@@ -14,9 +14,9 @@ package struct SignedHeader: Sendable {
     }
 }
 
-/// What this node knows about a log as a whole: its end, and any fork or corruption (a *hole*). A
-/// log holds one node's writes to one scope during one *writer generation*. A node begins a new
-/// generation when it cannot safely continue its earlier logs.
+/// What this node knows about a log as a whole: its end, and any fork or corruption. A log has one
+/// node's writes to one scope during one *writer generation*. A node begins a new generation when
+/// it cannot safely continue its earlier logs.
 package struct LogHead: Hashable, Sendable {
     /// Every record up to this sequence number is either live here or known to be superseded.
     package var frontier: UInt64
@@ -24,7 +24,7 @@ package struct LogHead: Hashable, Sendable {
     package var id: Digest
     /// How much of its own earlier logs the author had seen when it began this log.
     package var inherits: [Inheritance]
-    /// Whether the first commit can be read. If not, `inherits` is unknown.
+    /// Whether the first commit can be read. If not, `lineage` is unknown.
     package var hasFirstCommit = true
     /// Nil if no headers are stored as evidence.
     package var evidence: Evidence?
@@ -62,7 +62,7 @@ package struct LogHead: Hashable, Sendable {
     /// A log of which nothing is known.
     package static let none = LogHead(frontier: 0, id: .zero, inherits: [])
 
-    /// Returns the head moved to a commit. Known forks and holes are preserved.
+    /// Returns the head moved to a commit. Known forks and corruption are preserved.
     func ending(with header: CommitHeader, in mesh: MeshID) -> LogHead {
         var head = self
         head.frontier = header.last

@@ -19,44 +19,44 @@ package enum RecordJob: Sendable {
     /// Applies a new root document: removes the records of nodes whose enrolment key was retired,
     /// and enforces the known revocations that have become valid.
     case revalidate(retired: Set<NodeID>, revocations: [Revocation])
-    /// Deletes the oldest superseded records that exceed their capacity.
+    /// Deletes the oldest superseded records, if the space for retaining them is exceeded.
     case trim
-    /// Rewrites records whose commit is corrupt and that no connected peer can supply. It skips the
-    /// scopes of the given sites, where an unreachable server may know more.
+    /// Writes records again as this node's own, because their signed commit is corrupt and no
+    /// connected peer can supply it. `exceptOf` names the sites with an unreachable server. Their
+    /// scopes are skipped, because that server may have the commit or a newer version.
     case rewriteUnproven(exceptOf: Set<String>)
-    /// A step of retention or of an erasure.
+    /// Performs a step in deleting records that are past their retention period, or erased.
     case purge(PurgeJob)
-    /// Records that this node must never apply a request that it or a neighbour is refusing.
+    /// Blocks a client's request for good. This node or another server of the same clients is
+    /// refusing the request, so a delayed duplicate must not be applied here later.
     case fence(RequestFence)
 }
 
-/// The result of a `RecordJob`.
 package enum JobResult: Sendable {
     case written(Result<[Receipt], WriteRefusal>)
     case ingested(IngestOutcome)
-    /// Whether a fence is stored.
+    /// Whether the request is now blocked.
     case fenced(Bool)
     case done
 }
 
 /// Size limits of transactions. A metric or an error reports when one is reached.
 package enum RuleLimits {
-    /// The maximum number of writes in a batch.
     package static let batchWrites = 1000
     /// Several requests share one commit only while all their records fit in this many bytes.
     package static let draftBytes = 96 * 1024
-    /// The maximum length of a lineage: a chain of one node's writer generations, in which each
-    /// generation's first commit lists the earlier ones. A higher limit makes those commits longer,
-    /// and a lower limit makes version vectors longer.
+    /// The maximum length of a *lineage*. A node begins a new log with each writer generation, as
+    /// after a reboot. A lineage is a chain of such logs, in which each lists the earlier ones. A
+    /// higher limit makes those lists longer, and a lower limit makes version vectors longer.
     package static let lineageLengthMax = CommitHeader.inheritsMax
-    /// The highest sequence number that retention lists for removal, whatever an author has signed.
+    /// Retention ignores sequence numbers above this, even if an author claims a longer log.
     static let purgedSequenceMax: UInt64 = 1 << 30
-    /// For how many lineages of a scope one generation writes a summary (an empty commit that lists
-    /// where the lineage's logs end). A later generation summarises the rest.
+    /// How many summaries one writer generation signs in a scope; a later one signs the rest. A
+    /// summary lists where the logs of one old lineage end, so that they can be deleted.
     static let summariesMax = 16
-    /// How many commits that lost a fork are retained for each author. The oldest is evicted.
+    /// How many commits that lost a fork are kept for each author. The oldest is evicted.
     package static let losers = 4096
-    /// How many records this node remembers having rewritten because they lost a fork. A forgotten
-    /// record that arrives again becomes a sibling (a concurrent version) of the key's later value.
+    /// This node rewrites its records that lost a fork, and remembers this many of their hashes. If
+    /// a forgotten one arrives again, it is rewritten again, as a concurrent version of its key.
     package static let savedLosers = 500_000
 }

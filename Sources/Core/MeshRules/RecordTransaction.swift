@@ -20,20 +20,25 @@ package struct RecordTransaction: Sendable {
     /// The work that waits for the next reads. Phases run in this order, and only if needed.
     private indirect enum Phase {
         case runningJobs
-        /// Writes records again as this node's own, because their signed commit is corrupt.
+        /// Takes over records that have lost their signed commit, if no peer can supply it. This is
+        /// the last resort: the records are written again as this node's own.
         case rewritingUnproven(UnprovenRewrite)
         /// Drops the oldest superseded records.
         case trimming(HistoryTrim)
-        /// Rebuilds this node's corrupt commits, and signs them again.
+        /// Reconstructs this node's own corrupt commits exactly, as soon as they are found.
         case resigning(CommitResigning)
+        /// Removes the invalid records of revoked nodes.
         case revoking(RevocationCleanup)
+        /// Makes records live again if their successors were removed, and writes queued rewrites.
         case restoring(Restoration)
+        /// Corrects requests that a client's retry has caused two servers to apply.
         case reconcilingRetries
         case removingLogs(EmptyLogRemoval)
+        /// Archives this node's records that were overwritten unseen because its log had forked.
         case archivingForkLosses
     }
 
-    /// A `RecordJob`, with the records of a peer's message decoded.
+    /// A `RecordJob`, which documents the cases, with the records of a peer's message decoded.
     private enum DecodedJob {
         case write([RequestPart])
         case ingest(ReceivedCommits, [[Record]])
@@ -68,7 +73,6 @@ package struct RecordTransaction: Sendable {
         }
     }
 
-    /// The clock readings and random values of this transaction.
     package let input: RuleInput
     private let context: RuleContext
     private let jobs: [DecodedJob]
@@ -85,6 +89,8 @@ package struct RecordTransaction: Sendable {
         self.jobs = jobs.map(DecodedJob.init)
         writer = LogWriter(context, input: input)
         result = TransactionResult(generation: input.generation, stamp: input.stamp)
+        // An increment that was counted twice cannot be cancelled while its scope may lack records.
+        // Take up those that earlier transactions deferred, if their scopes have caught up since.
         result.deferredClaims = input.deferredClaims
         followUps = FollowUps(retries: result.deferredClaims.takeDue(despite: input.missing))
         work.cache = input.cache
@@ -123,6 +129,7 @@ package struct RecordTransaction: Sendable {
         switch phase {
         case .runningJobs:
             checkGeneration()
+            // Lost writes may have used serial numbers (as on receipts), so no series may continue.
             if input.wasRolledBack { SeriesAllocator.endAllSeries(in: &work) }
             runJobs()
             return beginRequestedMaintenance()
@@ -156,7 +163,8 @@ package struct RecordTransaction: Sendable {
 
     // MARK: Jobs
 
-    /// Begins a new generation if continuing the initial one could reuse a sequence number.
+    /// Begins a new writer generation if continuing the current one could reuse a sequence number:
+    /// either the stored end of one of its logs is corrupt, or the clock has jumped.
     private mutating func checkGeneration() {
         if Quarantine(work.corruption).hitsLogHead(of: writer.author.initial) {
             writer.author.leaveInitialGeneration(in: &work)
@@ -270,7 +278,8 @@ package struct RecordTransaction: Sendable {
         return wait(.restoring(job), job.reads)
     }
 
-    /// Reconciles retries and removes empty logs, each of which may wait for reads and return here.
+    /// Runs the last three phases, and assembles the result. Each phase may wait for reads, after
+    /// which this function is called again.
     private mutating func finish() -> TransactionStep {
         writer.signDrafts(in: &work)
         if !followUps.retries.isIdle {

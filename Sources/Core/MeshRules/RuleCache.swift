@@ -4,14 +4,14 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decoded policies and counter sums, which each transaction of a store passes to the next.
+/// Decoded policies and counter sums, which each `RecordTransaction` of a store passes to the next.
 ///
-/// An entry holds the hashes of its source records, and is used only if the transaction has read
-/// the same ones. So nothing has to be invalidated, and an empty cache gives the same results.
+/// An entry has the hashes of its source records, and is used only if the transaction has read the
+/// same ones. So nothing has to be invalidated, and an empty cache gives the same results.
 package struct RuleCache: Sendable {
     /// The policies of a namespace, with the one for new writes first.
     final class Policies: Sendable {
-        /// Nil for a system namespace.
+        /// The key that stores the policies; nil for a system namespace, whose policy is built in.
         let key: KeyName?
         let sources: [Digest]
         let documents: [PolicyDocument]
@@ -56,8 +56,11 @@ package struct RuleCache: Sendable {
 
     func summary(of counter: KeyName) -> CounterSummary? { counters[counter] }
 
-    /// Caches the sum of a counter's full cells as its *summary*, unless that is still valid. A
-    /// *cell* is a record that totals one node's increments, for up to 64 writer generations.
+    /// Caches a subtotal of a counter, unless the cached one is still valid.
+    ///
+    /// A counter is the sum of its *cells*, which are records with one node's increments. A cell
+    /// has an entry per writer generation, so it can gain one with each reboot. At 64 entries it is
+    /// full, and the node begins another. The subtotal saves adding up the full cells each time.
     mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: WriterGeneration) {
         guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),
             counters[counter]?.isCurrent(for: live) != true

@@ -5,7 +5,10 @@ package import MeshCrypto
 package import MeshReplication
 package import MeshTrust
 
-/// The identity and trust configuration of the node that runs a transaction.
+/// The identity and trust configuration of the node that runs a `RecordTransaction`.
+///
+/// That type implements the *rules*: the logic for writing and merging records, which all storage
+/// backends share. The rules do no I/O, so this type and `RuleInput` describe their environment.
 package struct RuleContext: Sendable {
     package let root: RootDocument
     package let key: SigningKey
@@ -13,14 +16,15 @@ package struct RuleContext: Sendable {
     package let certificates: [Certificate]
     /// The signed changes to the membership of groups.
     package let fleet: FleetState
-    /// The longest *lineage*: a chain of a node's writer generations, in which each new log lists
-    /// its predecessors. It is from 2 to 64, and peers need not agree on it.
+    /// The longest *lineage*: a chain of a node's logs, in which each lists its predecessors. It is
+    /// counted in writer generations ("lives" in the message below). It ranges from 2 to the 64
+    /// that a commit header can list, and peers need not agree on it.
     package let lineageLengthMax: Int
-    /// The erasures that are in force.
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var drops: [String: PolicyDocument] = [:]
-    /// The records that stay purged although the centre's lists that named them are lost.
+    /// Records that retention has deleted, and that must not be accepted again. The centre normally
+    /// publishes lists of such records. This covers those whose lists have been lost.
     package var barriers: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
     let cipher: StorageCipher?
@@ -41,7 +45,6 @@ package struct RuleContext: Sendable {
     var mesh: MeshID { root.meshID }
     var node: NodeID { key.publicKey.node }
 
-    /// Whether the node's site was removed from a scope's group.
     func isWithdrawn(_ scope: Scope) -> Bool {
         certificates.first.map { fleet.withdraws(scope, from: $0.ticket) } ?? false
     }
@@ -51,34 +54,34 @@ package struct RuleContext: Sendable {
 package struct RuleInput: Sendable {
     /// The current writer generation, which identifies the logs that this node appends to.
     package let generation: WriterGeneration
-    /// The generations in which this process wrote before. A clone may have written in them too.
+    /// This process's earlier generations. Unknown records in them reveal a clone of the machine.
     package let earlierGenerations: [WriterGeneration]
     /// A clock jump suggests that the machine was restored from a snapshot (`ClockJumpDetector`).
     package let hasClockJumped: Bool
-    /// Whether positions of the feed are ahead of the clock, which was set back.
+    /// Whether the change feed's positions, which derive from the clock, are ahead of it now.
     package let isFeedAhead: Bool
     /// A fresh random generation, in case the transaction has to begin one.
     package let spareGeneration: WriterGeneration
-    /// A fresh random feed epoch, in case the transaction has to begin one.
+    /// A fresh random feed epoch, in case the transaction must invalidate all cursors.
     package let spareEpoch: [UInt8]
-    /// The last timestamp that was issued.
     package let stamp: HybridTime
-    /// Milliseconds since 1970.
     package let wall: UInt64
     /// The servers that can hold rights, the amounts that each may subtract from a bounded counter.
     package let rights: RightsDirectory
-    /// What the database may lack.
+    /// What the database may lack because it is new, restored from a backup or rebuilt.
     package var missing = MissingRecords()
     /// Whether the database is new or restored, and has not caught up with a peer since.
     package var isNewOrRestored: Bool = false
     /// Differs between a database and a copy of it, as far as the backend can tell them apart.
     package var copyID: UInt64 = 0
-    /// Whether this is the first transaction on a database that is older than its `StartMark`.
+    /// Whether this is the first transaction since the database was found to be an older copy.
     package var wasRolledBack: Bool = false
+    /// The incidents, such as forks, that earlier transactions have found for the operator.
     package var findings: Findings = Findings()
-    /// Duplicate increments that this node has yet to cancel, as of the last transaction.
+    /// Retried increments that two servers have both counted. This node cancels them once its
+    /// database has caught up.
     package var deferredClaims: DeferredClaims = DeferredClaims()
-    /// Skipped ranges of neighbours' counter logs, as of the last transaction or the store's start.
+    /// The parts of other servers' logs that are yet to be checked for such duplicate increments.
     package var historyGaps: HistoryGaps = HistoryGaps()
     /// Carried over from the last transaction under the same root document.
     package var cache: RuleCache = RuleCache()

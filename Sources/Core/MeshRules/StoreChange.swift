@@ -7,15 +7,14 @@ package import MeshTrust
 
 /// One mutation that a transaction asks of the store, which applies them in order and unchecked.
 ///
-/// The store maintains whatever can be derived from them: feed positions, stale digest leaves, row
-/// checksums and quota usage. A record is *live* until another supersedes it. It is then retained
-/// under a quota (`UndoShare`), so that it can be restored if its successor is revoked. A log
-/// *forks* if two commits have the same sequence numbers; the *loser* has the higher hash. A
-/// *notice* is a change feed entry for a key that has changed without a new record.
+/// The store maintains whatever can be derived from them: change feed positions, anti-entropy
+/// digests, row checksums and quota usage. In the payloads, a `LogName` followed by a `UInt64`
+/// identifies a record by its log and sequence number.
 package enum StoreChange: Sendable {
     /// Inserts a record, which may be superseded already.
     case insert(NewRecord)
-    /// Marks a live record as superseded.
+    /// Marks a live record as superseded. It is retained, and counts against the bucket's quota, so
+    /// that it can be restored if its successor is revoked.
     case supersede(LogName, UInt64, by: Dot, UndoShare)
     /// Changes which record supersedes a retained one.
     case setSuccessor(LogName, UInt64, by: Dot, UndoShare)
@@ -23,7 +22,8 @@ package enum StoreChange: Sendable {
     case revive(LogName, UInt64)
     /// Deletes a record. If it was live, the feed reports that its key changed.
     case remove(LogName, UInt64)
-    /// Deletes a log's records, commits and holes from a sequence number on, with feed notices.
+    /// Deletes a log's records, commits and corruption marks from a sequence number on. The feed
+    /// reports the keys that change.
     case removePast(LogName, from: UInt64)
     /// Inserts or replaces a commit, without its records.
     indirect case commit(CommitHeader, Signature, CommitProof, LeafParity)
@@ -36,33 +36,32 @@ package enum StoreChange: Sendable {
     case repair(LogName, UInt64, Digest)
     /// Marks a record as lost. Digests omit it until it has been refetched.
     case hole(LogName, UInt64)
-    /// Marks live records as lacking their commit. Digests omit them until it has been refetched.
+    /// Marks live records as lacking their signed commit. Digests omit them until it is refetched.
     case unproven(LogName, ClosedRange<UInt64>)
-    /// Clears `hole` and `unproven` for a range.
+    /// Undoes `markMissing` and `markUnsigned` for a range.
     case filled(LogName, ClosedRange<UInt64>)
     /// Deletes a corrupt row by the store's own row number.
     case discard(row: UInt64)
-    /// Reports a key in the feed although it has no new record.
+    /// Adds a *notice* to the feed: an entry for a key that has changed without a new record.
     case notice(KeyName)
-    /// Stores headers that prove a fork, or how far an author has written. They are stored
-    /// together, because one of two contradictory headers proves nothing.
+    /// Stores headers that prove how far an author has written, or that it has signed two commits
+    /// with the same sequence numbers (a fork). A fork's headers must be stored together.
     case evidence(LogName, [SignedHeader])
     /// Deletes a log's evidence, for example once the log itself proves as much.
     case forgetEvidence(LogName)
-    /// Stores the loser of a fork under its hash. Its author stores only the hash of each record
-    /// that it rewrites. Other nodes store the commit with its live records, to deliver it to the
-    /// author. The store merges messages that carry different records of one commit.
+    /// Remembers a commit that lost a fork, whose author has to write its records again.
+    ///
+    /// Other nodes pass the commit's hash and a message with its live records, to deliver to the
+    /// author. The store merges messages with different records of one commit. The author passes
+    /// the hash of each record and no message, so that it rewrites each record only once.
     indirect case loser(Digest, of: NodeID, CommitsMessage?)
-    /// Deletes a commit that lost a fork.
     case forgetLoser(Digest)
-    /// Deletes the feed's notices up to a position.
     case forgetNotices(through: FeedPosition)
     /// Stores a local value under a name. It is never replicated.
     case metadata(String, [UInt8])
     /// Stores a revocation permanently.
     indirect case revocation(Revocation)
     case idempotencyEntry(String, IdempotencyEntry)
-    /// Switches this node to a new writer generation.
     case generation(WriterGeneration)
     /// Begins a new feed epoch, which invalidates all earlier cursors.
     case epoch([UInt8])
@@ -77,16 +76,15 @@ package struct TouchedKeys: Sendable {
 
     package private(set) var names: Set<KeyName> = []
     package private(set) var scopes: Set<Scope> = []
-    /// The scopes in which keys outside `names` may have changed too.
+    /// The scopes in which keys outside `keys` may have changed too.
     package private(set) var wholeScopes: Set<Scope> = []
     /// Those of `wholeScopes` in which records were removed or restored, and not just added.
     package private(set) var rewrittenScopes: Set<Scope> = []
-    /// Whether any key may be touched.
     package private(set) var areUnknown = false
-    /// Whether a key of a system namespace may have changed.
     package private(set) var touchesSystemScopes = false
-    /// All touched keys that may hold a `PermanentRecord` or its copy. `namesMax` does not apply.
+    /// All touched keys that may hold a `PermanentRecord` or its copy. `keysMax` does not apply.
     package private(set) var permanent: Set<KeyName> = []
+    /// The latest addition to `wholeScopes`, which saves hashing it again for each record.
     private var lastWhole: Scope?
 
     mutating func add(_ scope: Scope, _ key: RecordKey) {
@@ -113,7 +111,8 @@ package struct TouchedKeys: Sendable {
         if scope.isBuiltIn { touchesSystemScopes = true }
     }
 
-    /// Adds what a change may touch without naming it.
+    /// Adds the keys that a change may affect. Most changes name only a log, so its whole scope
+    /// counts as touched. `Workspace` itself adds the keys of inserted and superseded records.
     mutating func add(_ change: StoreChange) {
         guard change.touchesUnknownKeys else { return }
         switch change {

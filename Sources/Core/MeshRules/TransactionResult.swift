@@ -18,26 +18,27 @@ package struct TransactionResult: Sendable {
     package var jobResults: [JobResult] = []
     /// This node's new commits, ready to be sent to peers.
     package var committed: [CommitsMessage] = []
-    /// The revocations that took effect.
     package var revoked: [Revocation] = []
-    /// Whether revocations were removed with a commit that a conflicting commit replaced (a fork).
+    /// Whether stored revocations were removed, because a conflicting commit replaced theirs.
     package var hasLostRevocations = false
-    /// Whether policies may have changed.
     package var touchesPolicies = false
     package var touched = TouchedKeys()
+    /// How many sequence numbers each scope has gained, to update the store's cached totals.
     package var growth = LogGrowth()
     /// Whether superseded records exceed their capacity, so that a trim job should follow.
     package var needsTrim = false
     /// This node's writer generation after the transaction.
     package var generation: WriterGeneration
-    /// The feed epoch that the transaction began, if any.
+    /// Set if the transaction has invalidated all cursors of the change feed.
     package var epoch: [UInt8]?
-    /// The last timestamp that was issued.
     package var stamp: HybridTime
+    /// Retried increments that two servers have both counted, and that this node has yet to cancel.
     /// This and the next two values are passed to the next transaction in its `RuleInput`.
     package var deferredClaims: DeferredClaims = DeferredClaims()
+    /// The parts of other servers' logs that are yet to be checked for such duplicates.
     package var historyGaps: HistoryGaps = HistoryGaps()
     package var cache: RuleCache = RuleCache()
+    /// The incidents, such as forks, that this transaction has found for the operator.
     package var findings: Findings = Findings()
     package var counts = RuleCounts()
 }
@@ -46,7 +47,7 @@ package struct TransactionResult: Sendable {
 package struct RuleCounts: Hashable, Sendable {
     package var written = 0
     package var ingested = 0
-    /// Changes that may have given a key a lifetime, or taken one away.
+    /// Changes that may have given a key a time to live, or taken one away.
     package var lifetimeChanges = 0
     package var signatures = 0
     package var verifications = 0
@@ -54,13 +55,12 @@ package struct RuleCounts: Hashable, Sendable {
     /// Records that were written again because their commit lost a fork or was corrupt.
     package var rewritten = 0
     package var corrupt = 0
-    /// Corrupt commits of this server that were rebuilt and signed again.
     package var resigned = 0
     package var recordsRevoked = 0
     package var recordsRestored = 0
     /// Superseded records that were deleted, so that a revocation can no longer restore them.
     package var undoDropped = 0
-    /// Commits that lost a fork, and were deleted before their author received them.
+    /// A commit that loses a fork is queued for its author to rewrite. These were evicted instead.
     package var losersDropped = 0
     package var contextsTruncated = 0
     /// Commits that list where this node's earlier logs end, so that those logs can be removed.
@@ -71,9 +71,12 @@ package struct RuleCounts: Hashable, Sendable {
     /// Transfers to another server of rights to subtract from a bounded counter.
     package var transferred = 0
     package var transfersRefused = 0
+    /// Corrections of writes that two servers had both applied, because a client retried.
     package var retriesReconciled = 0
+    /// Writes that could not be checked for such duplication.
     package var retriesUnverified = 0
     package var purged = 0
+    /// Records from peers that were dropped, because they had been purged or erased already.
     package var purgedRefused = 0
 
     package init() {}

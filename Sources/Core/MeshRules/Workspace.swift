@@ -7,10 +7,9 @@ internal import MeshTrust
 
 /// A transaction's view of the store: the data that it has read, and its pending changes.
 ///
-/// Methods such as `insert` also update the loaded data, so that later jobs see earlier writes. A
-/// *family* is all the logs of one node in one scope. *Evidence* is signed headers that prove a
-/// fork or how far a log reaches. *Undo* rows are superseded records that a revocation may restore,
-/// and an `UndoShare` groups them for a quota.
+/// A transaction cannot query the database. It requests rows with a `ReadSet`, and the results are
+/// loaded here. Its writes collect here as `StoreChange`s, for the store to apply. Methods such as
+/// `insert` also update the loaded data, so that later jobs of the transaction see earlier writes.
 struct Workspace {
     private var loaded = ReadResults()
     /// The loaded records by sequence number, with the pending changes applied.
@@ -19,9 +18,9 @@ struct Workspace {
     private var changes: [StoreChange] = []
     private(set) var touched = TouchedKeys()
     private(set) var growth: LogGrowth = LogGrowth()
-    /// The metrics of the changes so far.
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
+    /// The incidents, such as forks, that this transaction has found for the operator.
     var findings: Findings = Findings()
     private var shares: UndoShare.Finder = UndoShare.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
@@ -56,13 +55,18 @@ struct Workspace {
 
     var corruption: Set<CorruptItem> { loaded.corruption }
     var revoked: RevokedLogs { loaded.revoked }
+    /// Superseded records are retained so that a revocation can undo overwrites. This and the next
+    /// value give the space that they use, by quota group.
     var undoUsage: [UndoClass: UndoUsage] { loaded.undoUsage }
     var undoShares: [UndoShare: UndoUsage] { loaded.undoShares }
     var oldest: [SupersededRow] { loaded.oldest }
+    /// Live records whose signed commit was lost to corruption.
     var unproven: [ScopedVersion] { loaded.unproven }
     var gaps: [LogName: [CommitGap]] { loaded.gaps }
+    /// The retained records that the requested range of each log has superseded.
     var undo: [LogName: [ScopedVersion]] { loaded.undo }
     var superseded: [LogFamilyID: [ScopedVersion]] { loaded.superseded }
+    /// Every log of the requested nodes, with its last sequence number.
     var logsOf: [NodeID: [LogName: UInt64]] { loaded.logsOf }
     var emptyLogs: Set<LogName> { loaded.emptyLogs }
     var unlisted: [LogName: UnlistedCommits] { loaded.unlisted }
@@ -105,12 +109,14 @@ struct Workspace {
 
     func metadata(_ name: String) -> [UInt8]? { loaded.metadata[name] }
 
-    /// The time before which the idempotency entries of this server's clients have been evicted.
+    /// When the oldest remaining idempotency entry of this server's clients originated. Earlier
+    /// entries have been evicted. It is nil if none has been evicted yet.
     var entriesEvictedBefore: HybridTime? { loaded.oldestOwnEntry?.trace?.origin }
 
+    /// Whether the commit or record with this hash lost to another with the same sequence numbers.
     func isLoser(_ name: Digest) -> Bool { loaded.losers[name] != nil }
 
-    /// Which records of a commit that lost a fork are retained for its author.
+    /// A losing commit is kept until its author can rewrite it. Returns the kept records' offsets.
     func retainedOffsets(of loser: Digest) -> Set<Int> { loaded.losers[loser] ?? [] }
 
     func lastCommit(of log: LogName) -> HeldCommit? { loaded.lastCommits[log] }
@@ -174,10 +180,12 @@ struct Workspace {
         if loaded.commits[log]?.isEmpty == true { loaded.commits[log]?.reserveCapacity(commits) }
     }
 
+    /// Queues a change without updating the loaded data.
     mutating func change(_ change: StoreChange) {
         changes.append(change)
         touched.add(change)
         growth.add(change)
+        // These changes do not carry their records, and any of those may have a time to live.
         switch change {
         case .revive, .removePast: counts.lifetimeChanges += 1
         default: break
@@ -240,7 +248,6 @@ struct Workspace {
         loaded.keys[name]?.removeAll { $0.dot == dot }
     }
 
-    /// Updates the loaded head of a log, for later jobs of the transaction.
     private mutating func update(_ log: LogName, _ head: LogHead) {
         let name = LogFamilyID(scope: log.scope, node: log.author.node)
         loaded.families[name, default: LogFamily([:])].set(log.author.generation, head)
@@ -248,6 +255,8 @@ struct Workspace {
             family(name).generations
     }
 
+    /// Moves a log's head. The head may have *evidence*: signed headers that are kept to prove a
+    /// fork, or to prove that the log is longer than what is stored here.
     mutating func set(
         _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature
     ) {
@@ -299,15 +308,15 @@ struct Workspace {
         update(header.log, head)
     }
 
-    /// Copies the first commit's list of the node's earlier logs to the loaded head. The list is
-    /// persisted with that commit.
+    /// Copies a log's lineage, the list of earlier logs that it follows, from its first commit to
+    /// the loaded head. No change is queued, because the list is stored with that commit.
     mutating func inherit(_ first: CommitHeader) {
         var head = head(first.log)
         head.inherits = first.inherits
         update(first.log, head)
     }
 
-    /// Later jobs of the transaction see the commit if they have loaded commits of its log.
+    /// Stores a commit. Later jobs see it if they have loaded commits of its log.
     mutating func storeCommit(
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
         parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]

@@ -5,16 +5,15 @@ import MeshCore
 import MeshTesting
 import Testing
 
-/// A node that may have lost writes starts a new *writer generation*, which has its own log. The
-/// generation *inherits* what the node still has of its earlier logs: `inherits(1, 80)` stands for
-/// records 1 to 80 of generation 1. A *summary* is a commit that repeats such a list, so that the
-/// earlier logs can be deleted.
+/// A node that may have lost writes starts a new *writer generation*, which has its own log. Each
+/// generation lists what the node still had of its earlier logs, and is causally after exactly
+/// those records. In such a list, `inherits(1, 80)` stands for records 1 to 80 of generation 1.
 @Suite struct `The writer generations of a node` {
     private func inherits(_ generation: UInt64, _ through: UInt64) -> Inheritance {
         Inheritance(generation: WriterGeneration(generation), through: through)
     }
 
-    @Test func `follow only the earlier records that they had when they began`() {
+    @Test func `are ordered after exactly the earlier records that they list`() {
         var generations = NodeGenerations()
         generations.add(WriterGeneration(2), inherits: [inherits(1, 80)])
         generations.add(WriterGeneration(3), inherits: [inherits(2, 5), inherits(1, 100)])
@@ -35,11 +34,14 @@ import Testing
         #expect(!generations.covers(dot(2, 1), dot(4, 1)))
     }
 
+    /// A *summary* repeats a list of old logs, so that the logs themselves can be deleted. It is
+    /// stored like a generation, under a number from a reserved range.
     @Test(arguments: [[0, 1, 2], [2, 1, 0], [1, 2, 0]])
     func `track the highest listed record as summaries are removed`(order: [UInt64]) {
         var generations = NodeGenerations()
-        // Summaries 0, 1 and 2 list generation 1 up to record 10, 11 and 12 respectively. Each also
-        // lists generation 9 before it, and so contributes one ancestor.
+        // Summaries 0, 1 and 2 list generation 1 up to record 10, 11 and 12 respectively. Each puts
+        // generation 9 before it. `ancestors` returns the preceding entries of all summaries, so it
+        // returns generation 9 once for each remaining summary.
         for summary in order {
             generations.add(
                 WriterGeneration(summary: summary),

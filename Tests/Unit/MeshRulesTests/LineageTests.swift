@@ -20,13 +20,16 @@ extension Store {
     }
 }
 
-/// Each reboot begins a writer generation with a new log. A generation *inherits* earlier ones,
-/// which means that its writes supersede theirs. Such a chain is a *lineage*, and is full at four
-/// generations in these tests. The generation that fills a lineage signs a *summary* of the earlier
-/// ones, so boot 8 summarises boots 1 to 4. Servers may drop summarised logs that are empty.
+/// Each reboot begins a writer generation with a new log, so old logs must be garbage-collected.
 ///
-/// `till` is the rebooted server. A *dot* identifies a record by its log and sequence number. A
-/// *fork* is two commits with the same dot, of which the one with the higher hash loses.
+/// A log's first commit lists the earlier logs that its writes supersede. Such a chain of logs is a
+/// *lineage*. These tests limit it to four, so boots 1 to 4 form one lineage, and boots 5 to 8 the
+/// next. The boot that completes a lineage signs a *summary* of each earlier lineage: boot 8 lists
+/// the logs of boots 1 to 4 and their lengths. Servers may then delete those logs if they are
+/// empty.
+///
+/// `till` is the rebooted server. A `PeerWriter` builds raw messages: `run` extends a log, and
+/// `fill` sends commits for sequence numbers that the receiver has already passed.
 @Suite(.serialized) struct `A server that is rebooted often` {
     private let mesh: TestMesh
     private let centre: Store
@@ -38,6 +41,7 @@ extension Store {
         identity = mesh.identity("till")
     }
 
+    /// Boots the server, and runs `work` between two synchronisations with the centre.
     private func boot(_ work: (Store) async throws -> Void) async throws {
         let path = mesh.path(identity)
         let trust = TrustDirectory(root: mesh.root, own: identity.certificate)
@@ -63,6 +67,8 @@ extension Store {
         return store
     }
 
+    /// Revokes a node. Each cutoff keeps one log valid up to a sequence number, and logs without a
+    /// cutoff are removed. `planCutoffs` computes the cutoffs that a server would propose.
     private func revoke(_ node: NodeID, cutoffs: [Revocation.Cutoff]) async throws {
         let revocation = Revocation(
             of: node, created: 1, reason: "", cutoffs: cutoffs, key: mesh.revoke,
@@ -76,7 +82,8 @@ extension Store {
         PeerWriter(identity, generation: WriterGeneration(summary: 1).value)
     }
 
-    /// A summary of one generation. All have the same author, so any two of them are a fork.
+    /// A summary that lists only one generation. All use the same log and sequence number, so any
+    /// two of them are a fork, in which the commit with the lower hash wins.
     private func summary(_ generation: WriterGeneration) -> Commit {
         let header = CommitHeader(
             scope: prices, author: summaryWriter.author, first: 1, count: 1, previous: .zero,
@@ -215,7 +222,7 @@ extension Store {
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
     }
 
-    @Test func `loses a summary that contradicts its first commits when it is revoked`()
+    @Test func `has a false summary left out of what its revocation keeps valid`()
         async throws
     {
         var generations: [WriterGeneration] = []
@@ -227,9 +234,12 @@ extension Store {
         }
         try await centre.delete(prices, "tea")
         let late = try await join("late")
+        // This summary says that the second log follows nothing, but its first commit lists the
+        // first.
         _ = try await late.receive(summaryWriter.run([summary(generations[1])]))
         let cutoffs = try late.writer.revocations.planCutoffs(
             of: identity.certificate.node, before: nil)
+        // The second log gets a cutoff, and so stays valid. The false summary gets none.
         #expect(cutoffs.map(\.cutoff.generation) == [generations[1]])
     }
 
@@ -259,10 +269,13 @@ extension Store {
         #expect(try centre.values(prices, "tea") == ["8"])
     }
 
-    @Test func `keeps no empty log when it is revoked from a point in time`() async throws {
+    @Test func `has its empty logs kept by a revocation only without a time limit`() async throws {
         try await pass(days: 3)
         let (late, node) = (try await join("late"), identity.certificate.node)
+        // The newcomer has only the live record, in log 3. Log 2 is empty, but is kept because it
+        // states that it follows log 1. Log 1 is empty and lists nothing.
         #expect(try late.writer.revocations.planCutoffs(of: node, before: nil).count == 2)
+        // An empty log has no timestamp to compare with a time limit, so only log 3 is kept.
         #expect(try late.writer.revocations.planCutoffs(of: node, before: .max).count == 1)
     }
 
@@ -278,9 +291,10 @@ extension Store {
         #expect(try await centre.receive(generations[2].message(prices, [last])).waitsFor != nil)
     }
 
-    /// Once a node has signed conflicting summaries, records may claim to supersede any of its
-    /// dots, even one that it has not written yet. The node's own later writes must stay valid.
-    @Test func `never signs a future dot of its own log that an attacker has named`() async throws {
+    /// Once a node has signed conflicting summaries, servers stop checking that references to its
+    /// records exist. An attacker can then claim to have seen its record 1000, which is not written
+    /// yet. If the node copied that claim into its next write, peers would reject its log.
+    @Test func `still replicates after an attacker refers to a future record of it`() async throws {
         let attacker = PeerWriter(mesh.identity("liar"))
         try await boot { till in
             try till.reader.certificates.add(attacker.identity.certificate)
@@ -296,6 +310,7 @@ extension Store {
             try await till.put(prices, "tea", "1")
             try await till.put(prices, "soup", "2")
         }
+        // The centre has accepted the log beyond the write to "tea".
         #expect(try centre.values(prices, "soup") == ["2"])
     }
 

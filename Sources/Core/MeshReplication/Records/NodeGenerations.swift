@@ -2,7 +2,7 @@
 
 package import MeshCore
 
-/// How much of an earlier log of the same node was known when a writer generation began.
+/// One entry of a lineage: an earlier log of the same node, and how much of it the node still had.
 package struct Inheritance: Hashable, Sendable {
     package let generation: WriterGeneration
     /// The last known sequence number, at least 1.
@@ -14,16 +14,18 @@ package struct Inheritance: Hashable, Sendable {
     }
 }
 
-/// The ancestry of one node's writer generations in one scope, which orders its versions causally.
+/// Orders one node's records causally across its writer generations, in one scope.
 ///
-/// A node starts a new generation, with new logs, when it cannot verify that it still has its
-/// latest writes. Generations form a tree. If one is lost with a disk and later returns from a
-/// peer, it is concurrent with the one that began without it, whatever their numbers are.
+/// A node starts a new generation, with a new log, when it cannot verify that it still has its
+/// latest writes. Sequence numbers order records only within a log. So each log's first commit
+/// lists the earlier logs that it follows, which is its *lineage*. For example, if generation C
+/// lists `[A: 12, B: 7]`, then all of C follows records 1 to 12 of A and 1 to 7 of B. If record 8
+/// of B was lost with a disk and returns from a peer, it is concurrent with C. The list names every
+/// ancestor, not only the parent, because a revocation may remove the parent's log.
 ///
-/// Each generation's first commit lists its whole *lineage*, the path from a root of the tree. Its
-/// ancestry thus does not depend on other logs, which a revocation may cut off. A *summary* is a
-/// commit without records that repeats a lineage, so that those logs can be deleted once they have
-/// no live records. See the article `Lineages`.
+/// Deleting an old log would lose its lineage. The node therefore signs a *summary*, which repeats
+/// a whole chain such as `[A: 12, B: 7, C: 21]`. A summary is stored as a log with one empty
+/// commit, under a reserved generation number (`isSummary`). See the article `Lineages`.
 package struct NodeGenerations: Hashable, Sendable {
     /// The lineage in each generation's first commit, oldest generation first.
     private var lineages: [WriterGeneration: [Inheritance]] = [:]
@@ -33,7 +35,7 @@ package struct NodeGenerations: Hashable, Sendable {
 
     package init() {}
 
-    /// - Parameter forks: For each forked generation, the first sequence number signed twice.
+    /// - Parameter forkStarts: For each forked generation, the first sequence number signed twice.
     package init(
         _ lineages: [WriterGeneration: [Inheritance]], forks: [WriterGeneration: UInt64] = [:]
     ) {
@@ -43,7 +45,7 @@ package struct NodeGenerations: Hashable, Sendable {
         self.forks = forks
     }
 
-    /// Sets or replaces the lineage of a generation.
+    /// Sets or replaces the lineage of a generation or summary. An empty list removes it.
     package mutating func add(_ generation: WriterGeneration, inherits list: [Inheritance]) {
         if generation.isSummary {
             for entry in inherited(by: generation) { unlist(entry.generation, from: generation) }
@@ -62,7 +64,7 @@ package struct NodeGenerations: Hashable, Sendable {
         if !listing.isEmpty { listings[generation] = listing }
     }
 
-    /// - Parameter forksAt: The first sequence number known to be signed twice, if any.
+    /// - Parameter forkStart: The first sequence number known to be signed twice, if any.
     package mutating func set(
         _ generation: WriterGeneration, inherits list: [Inheritance], forksAt: UInt64?
     ) {
@@ -72,7 +74,7 @@ package struct NodeGenerations: Hashable, Sendable {
 
     func inherited(by generation: WriterGeneration) -> [Inheritance] { lineages[generation] ?? [] }
 
-    /// The highest sequence number that a summary lists for a generation, or 0.
+    /// The highest sequence number that a summary lists for a generation; 0 if none lists it.
     package func summarisedEnd(of generation: WriterGeneration) -> UInt64 {
         listings[generation]?.end ?? 0
     }
@@ -92,10 +94,10 @@ package struct NodeGenerations: Hashable, Sendable {
         } ?? false
     }
 
-    /// Whether the node has signed two summaries with the same ID. Only one of them wins.
+    /// Whether the node has signed two different summaries under one generation number.
     package var hasForkedSummary: Bool { forks.keys.contains(where: \.isSummary) }
 
-    /// Whether a context that contains `later` covers `earlier`. Both must belong to this node.
+    /// Whether a version vector that contains `later` covers `earlier`. Both are dots of this node.
     ///
     /// For a summarised generation only the summaries count, because some servers have deleted its
     /// first commit, and all servers must reach the same result.
@@ -128,7 +130,7 @@ extension Sequence<Inheritance> {
     }
 }
 
-/// The `NodeGenerations` of the nodes in one scope. A node without an entry has inherited nothing.
+/// The `NodeGenerations` of the nodes in one scope. A node without an entry has empty lineages.
 package struct ScopeGenerations: Hashable, Sendable {
     private var nodes: [NodeID: NodeGenerations] = [:]
 
@@ -159,7 +161,7 @@ package struct ScopeGenerations: Hashable, Sendable {
         set { nodes[node] = newValue }
     }
 
-    /// Whether a context that contains `later` covers `earlier`.
+    /// Whether a version vector that contains `later` covers `earlier`.
     package func covers(_ later: Dot, _ earlier: Dot) -> Bool {
         guard later.author.node == earlier.author.node else { return false }
         if later.author.generation == earlier.author.generation {

@@ -5,7 +5,8 @@ package import MeshReplication
 
 /// Keeps the signed headers that prove a fork: two contradictory commits of one author.
 ///
-/// A log forks if its machine is restored with its memory, or if two machines hold its key.
+/// A log forks if a virtual machine resumes from an old snapshot and reuses sequence numbers, or if
+/// two machines have the same key.
 struct ForkEvidence {
     private let mesh: MeshID
 
@@ -15,12 +16,15 @@ struct ForkEvidence {
     ///
     /// A record normally supersedes earlier records of its key in the same log. After a fork, its
     /// author may not have seen those records, so they are queued to be restored.
+    ///
+    /// - Parameter rivals: The stored commits that `commit` contradicts.
     func record(
         _ commit: Commit, against rivals: [HeldCommit], in work: inout Workspace,
         followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let log: LogName = commit.header.log
-        // Ignore rivals that a revocation does not list as valid. A thief may have signed them.
+        // If the author is revoked, the revocation has an inventory of its valid commits. Any other
+        // commit may be signed with a stolen key, and proves no fork.
         let rivals: [HeldCommit] = rivals.filter { !work.isUnlisted($0.header, in: mesh) }
         guard !rivals.isEmpty,
             let update = work.recordFork(log, rivals.map(\.header) + [commit.header], in: mesh)
@@ -32,6 +36,7 @@ struct ForkEvidence {
         work.counts.forks += 1
         outcome.isFork = true
         outcome.provenTo = work.head(log).provenTo
+        // Report the affected range to the operator, up to the highest signed sequence number.
         if let first = work.head(log).forksAt {
             let last: UInt64 = max(first, work.head(log).provenTo)
             work.findings[.fork, of: log.author.node].add(first...last, of: log)
@@ -41,8 +46,8 @@ struct ForkEvidence {
         }
     }
 
-    /// Looks for a break in the hash chain on either side of a commit. A node that never held the
-    /// losing commit has no other way to see the fork.
+    /// Looks for a break in the hash chain on either side of a commit. A node that never stored two
+    /// overlapping commits has no other way to see the fork.
     func checkAdjacentCommits(
         of commit: Commit, in work: inout Workspace, followUps: inout FollowUps,
         outcome: inout IngestOutcome

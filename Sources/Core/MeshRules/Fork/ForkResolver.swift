@@ -4,10 +4,11 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Picks the winner among commits of one author whose sequence numbers overlap.
+/// Resolves a fork, in which one author has signed commits with overlapping sequence numbers.
 ///
 /// The lower hash wins, whatever the order of arrival, so all nodes agree. A losing commit is
-/// removed, what it superseded is restored, and its live records go to its author to be rewritten.
+/// removed, and what it superseded is restored. Its live records were acknowledged to clients, so
+/// they go back to their author, which writes them again under new numbers (`RecordRescue`).
 struct ForkResolver {
     private let node: NodeID
     private let mesh: MeshID
@@ -27,8 +28,10 @@ struct ForkResolver {
         }
     }
 
-    /// The other commits that claim sequence numbers of a header. That includes the last commit of
-    /// the log even if trimming has left only its header.
+    /// Returns the other stored commits that use any of a header's sequence numbers.
+    ///
+    /// A commit is eventually deleted once all its records are superseded, but a log's last header
+    /// is always kept. If that header overlaps, it is returned as a commit without records.
     static func rivals(
         of header: CommitHeader, among overlapping: [HeldCommit], in work: Workspace
     ) -> [HeldCommit] {
@@ -54,19 +57,21 @@ struct ForkResolver {
             commit, against: rivals, in: &work, followUps: &followUps, outcome: &outcome)
         let winners: [HeldCommit] = rivals.filter { beats($0.header, header, in: work) }
         if !winners.isEmpty {
+            // The new commit loses.
             if !commit.records.isEmpty, isOwn {
                 RecordRescue.rescue(admitted, author: &author, in: &work, followUps: &followUps)
             } else if !commit.records.isEmpty {
                 holdForAuthor(commit, in: &work, outcome: &outcome)
             }
-            // The sender gets the winners, or only their headers if it sent only a header. Each
-            // response has a lower hash than what it responds to, so the exchange ends.
+            // Reply with the winners, identified by their first sequence numbers. A peer that sent
+            // only a header gets only headers. Each reply has a lower hash, so the exchange ends.
             outcome.evidence.append(
                 .commits(
                     header.scope, header.author, holding: winners.map(\.header.first).sorted(),
                     withRecords: !commit.records.isEmpty))
             return false
         }
+        // The new commit wins. Save the live records of each rival, and then remove it.
         if header.scope == Revocation.scope { followUps.noteLostRevocations() }
         let lastCommit: Digest = work.head(header.log).id
         for rival in rivals {
@@ -83,8 +88,8 @@ struct ForkResolver {
                 work.moveHead(to: header, commit.signature, in: mesh, followUps: &followUps)
             }
         }
-        // A log's first commit holds its lineage: the node's earlier logs whose records it may
-        // supersede. Adopt the winner's lineage, and recheck what the loser's had superseded.
+        // A log's first commit has its lineage: the node's earlier logs that it follows. The winner
+        // may list different logs, so the node's superseded records have to be checked again.
         if header.first == 1 {
             work.inherit(header)
             followUps.noteChangedLineage(
@@ -93,7 +98,7 @@ struct ForkResolver {
         return true
     }
 
-    /// If the author is revoked, a stored commit that the revocation does not list as valid loses.
+    /// The lower hash wins, unless a revocation of the author has invalidated the stored commit.
     private func beats(_ stored: CommitHeader, _ new: CommitHeader, in work: Workspace) -> Bool {
         if work.isUnlisted(stored, in: mesh) { return false }
         return stored.id(in: mesh) < new.id(in: mesh)
@@ -113,7 +118,8 @@ struct ForkResolver {
         outcome.losingCommits.append(fill)
     }
 
-    /// A stored commit with only its live records. Nil if it has none, or they cannot be proven.
+    /// Reduces a stored commit to its live records. Returns nil if it has none, or if a hash that
+    /// their Merkle proof needs is lost.
     private func liveRemainder(of rival: HeldCommit, in work: Workspace) -> Commit? {
         let header: CommitHeader = rival.header
         let live: [HeldVersion] = work.records(of: header.log, in: header.range)

@@ -3,9 +3,11 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Queues this node's records for `RecordRewriter` if their commit loses a fork, which means that
-/// another commit with the same sequence numbers replaces it. They must not be lost, because they
-/// were acknowledged to clients.
+/// Saves this node's own records when their commit loses a fork.
+///
+/// In a fork, the node has signed two commits with the same sequence numbers, for example before
+/// and after a restore from a snapshot. Only one commit survives. The other's records were
+/// acknowledged to clients, so they are queued for `RecordRewriter` to write again.
 enum RecordRescue {
     private typealias Loser = (id: Digest, sequence: UInt64, record: Record)
 
@@ -28,13 +30,16 @@ enum RecordRescue {
         followUps: inout FollowUps
     ) {
         let live: [HeldVersion] = liveRecords(in: header, work)
+        // Even with nothing to rescue, the fork shows that the node has reused sequence numbers. It
+        // moves to a new writer generation, which has new logs.
         guard let merge = live.first?.merge else { return author.leaveInitialGeneration(in: &work) }
         queue(
             live.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
             author: &author, in: &work, followUps: &followUps)
     }
 
-    /// Rescues live rows whose commit was corrupt, if an arriving commit has other records there.
+    /// Rescues live records that have lost their signed commit to corruption, if an arriving commit
+    /// uses their sequence numbers for different records.
     static func rescueRows(
         displacedBy admitted: AdmittedCommit, author: inout LocalAuthor, in work: inout Workspace,
         followUps: inout FollowUps
@@ -55,12 +60,14 @@ enum RecordRescue {
         work.records(of: header.log, in: header.range).filter(\.isLive).map(\.held)
     }
 
+    /// Queues the records, and begins a new writer generation if the fork affects the current one.
     private static func queue(
         _ losers: [Loser], of header: CommitHeader, merge: MergeKind, author: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
         let current: Author = author.current
-        // Several peers may return the same record, and it must be rewritten only once.
+        // Several peers may return the same record, and it must be rewritten only once. So its hash
+        // is stored. The message is nil, because the author has nobody to forward the commit to.
         for (id, sequence, record) in losers where !work.isLoser(id) {
             work.change(.loser(id, of: current.node, nil))
             followUps.add(
@@ -71,9 +78,10 @@ enum RecordRescue {
         }
         let inherited: Inheritance? = work.head(LogName(scope: header.scope, author: current))
             .inherits.first { $0.generation == header.author.generation }
-        // A write counts as having seen its own log, and the inherited parts of this node's earlier
-        // logs. If either includes the fork, new writes would claim to have seen both branches, so
-        // the node begins a new writer generation, which has new logs.
+        // A new write implicitly follows all of the current log, and the earlier logs in that log's
+        // lineage. It must not claim to follow both branches of a fork. So switch to new logs if
+        // the current log has forked, or if its lineage includes the forked log up to the fork.
+        // (The defaults make the comparison false if there is no such ancestor or no known fork.)
         if header.author == current
             || inherited?.through ?? 0 >= work.head(header.log).forksAt ?? .max
         {

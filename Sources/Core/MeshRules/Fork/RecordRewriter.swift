@@ -8,25 +8,25 @@ internal import MeshReplication
 struct Rewrite {
     let scope: Scope
     let policy: PolicyID
-    /// The dot that the record had.
     let origin: Dot
     let record: Record
     let merge: MergeKind
-    /// Whether its commit is corrupt. No other record has taken its dot then.
+    /// If false, the cause is a fork, and another record may have taken the original dot.
     var isUnproven: Bool = false
 }
 
-/// Writes rescued records again, without superseding anything that their clients had not seen.
+/// Writes records again, without superseding anything that their clients had not seen.
 ///
-/// The records are concurrent with this node's other writes. They therefore go into a *rescue
-/// generation*: a new log that does not inherit (count as following) the node's earlier logs. Each
-/// record's context, a version vector, states what its client had seen.
+/// An ordinary write implicitly supersedes this node's earlier versions of its key. That would be
+/// wrong here: if "price = 1" lost a fork to "price = 2", the two must become concurrent versions.
+/// Rewrites therefore go into a *rescue generation*, a new log that is not ordered after the node's
+/// earlier logs. Each record's context (version vector) states all that its client had seen.
 struct RecordRewriter {
     private let erasures: [Scope: ErasureSet]
 
     init(erasures: [Scope: ErasureSet]) { self.erasures = erasures }
 
-    /// Does nothing if the record is erased, or this node holds the same write under another dot.
+    /// Writes one record, unless it is erased or this node has the same write under another dot.
     func write(
         _ lost: Rewrite, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
@@ -39,7 +39,8 @@ struct RecordRewriter {
         guard !own.contains(where: { $0.record.isSameWrite(as: lost.record) }),
             replacement(for: lost, by: author, beside: own, in: work) != nil
         else { return }
-        // A record supersedes its generation's earlier versions of the key or field.
+        // Within one log, a record supersedes earlier versions of its field, so such a version
+        // calls for yet another new log. `part` is the field's name, or empty for the whole key.
         let field: [UInt8] = lost.record.part
         let wouldSupersede: Bool = own.contains {
             $0.dot.author == author && ($0.record.part == field || field.isEmpty)
@@ -59,8 +60,8 @@ struct RecordRewriter {
         work.counts.rewritten += 1
     }
 
-    /// The record to write. For a counter it is a cell (one node's contribution), and the result is
-    /// nil if this node's live cells already include all of the lost cell's increments.
+    /// Builds the record to write. A counter's record is a cell, which totals one node's
+    /// increments. Returns nil if this node's live cells already include the original's increments.
     private func replacement(
         for lost: Rewrite, by author: Author, beside own: [HeldVersion], in work: Workspace
     ) -> Record? {
@@ -76,7 +77,8 @@ struct RecordRewriter {
         }
     }
 
-    /// The record's context, plus what preceded its old dot: inherited logs and earlier records.
+    /// The record's context, plus what its original position implied: the earlier logs that its log
+    /// follows (the lineage), and the preceding records of that log.
     private func explicitContext(of lost: Rewrite, in work: Workspace) -> Context {
         let author: Author = lost.origin.author
         let head: LogHead = work.head(LogName(scope: lost.scope, author: author))
@@ -85,8 +87,9 @@ struct RecordRewriter {
             let ancestor = Author(node: author.node, generation: entry.generation)
             seen.append(Dot(author: ancestor, sequence: entry.through))
         }
-        // Dots from the fork on are ambiguous. An unproven record also covers its own old dot, in
-        // case the original returns with its proof.
+        // From the start of a fork, a dot may mean either branch, so the context stops before it.
+        // If the commit was corrupt, the context includes the original dot too. The rewrite then
+        // supersedes the original, should a peer return an intact copy.
         let lastUnambiguous: UInt64 =
             lost.isUnproven
             ? min(lost.origin.sequence, (head.forksAt ?? .max) - 1)

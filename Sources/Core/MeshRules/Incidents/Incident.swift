@@ -9,12 +9,14 @@ package import MeshReplication
 package struct Incident: Hashable, Sendable {
     /// Raw values are part of the API and of the record.
     package enum Kind: String, CaseIterable, Sendable {
-        /// In this order: the server lost writes, it signed contradictory commits, a copy of it is
-        /// running too, or some of its records were removed.
+        /// `rollback`: the server's database went back in time, and lost writes.
+        /// `fork`: the server signed two different commits with the same sequence numbers.
+        /// `clone`: a second process is running with the server's key.
+        /// `discarded`: some of the server's records were removed, for example by a revocation.
         case rollback, fork, clone, discarded
         /// A bounded counter fell below zero.
         case floorBreached = "floor_breached"
-        /// A receipt number was issued twice.
+        /// A serial number, such as the number on a till receipt, was issued twice.
         case numberRepeated = "number_repeated"
     }
 
@@ -25,8 +27,10 @@ package struct Incident: Hashable, Sendable {
         package let dot: Dot
         /// This is zero if the key was not known.
         package var keyHash: UInt64 = 0
+        /// The repeated serial number, for `numberRepeated`.
         package var number: SerialNumber?
 
+        /// A 64-bit hash that is equal on all servers. It only borrows the allocator's function.
         package static func hash(of key: RecordKey, in scope: Scope) -> UInt64 {
             SeriesAllocator.hash("\(scope) \(key)")
         }
@@ -45,8 +49,9 @@ package struct Incident: Hashable, Sendable {
     package var acknowledgedAt: UInt64?
     package var reporters: Set<NodeID> = []
     package private(set) var items: [Item] = []
-    /// One number for each affected record: a hash of its log plus its sequence number. All servers
-    /// compute the same numbers, so a record that several of them report is counted once.
+    /// Identifies each unit of damage, so that it counts once even if several servers report it. A
+    /// record's ID is a hash of its log plus its sequence number, so consecutive records form one
+    /// range. A clone incident has no records, and uses the minutes since 1970 as IDs.
     private var points: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {
@@ -97,7 +102,8 @@ package struct Incident: Hashable, Sendable {
         }
     }
 
-    /// Adds an example. In a full list, a new scope displaces an item of a scope that has several.
+    /// Adds an example, or completes a known one with its key hash. A full list makes room for a
+    /// new scope by evicting an example of a scope that has several.
     private mutating func list(_ item: Item) {
         let known: Int? = items.firstIndex {
             $0.dot == item.dot && $0.scope == item.scope

@@ -3,11 +3,15 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Inspects verified commits for incidents that an operator should know of: forks (conflicting
-/// commits of one author), receipt numbers that were issued twice, and rollbacks. A rollback shows
-/// when a peer sends this node its own writes, which the node did not know it had lost.
+/// Inspects a peer's verified commits for incidents that an operator should know of.
+///
+/// - A fork: one author has signed two commits with the same sequence numbers.
+/// - A rollback: the peer returns this node's own writes, and the node knew of no loss.
+/// - A repeated serial number. `SeriesAllocator` numbers records consecutively, as for till
+///   receipts. A node that has lost a record may have issued its number again.
 struct IncidentDetector {
-    /// The metadata key of the last time at which the database was known to be incomplete.
+    /// The metadata key of the last time at which the database was known to be incomplete, and was
+    /// being refilled from peers.
     private static let lastIncompleteKey: String = "refilled"
 
     let node: NodeID
@@ -21,7 +25,8 @@ struct IncidentDetector {
         }
     }
 
-    /// Dates and saves the findings at the end of a transaction.
+    /// Dates and saves the transaction's incidents, and returns them. If the transaction added
+    /// records to an incomplete database, this also updates the time under `lastIncompleteKey`.
     static func finish(_ work: inout Workspace, input: RuleInput) -> Findings {
         if input.missing.isExtentUnknown || !input.missing.scopes.isEmpty,
             work.counts.ingested + work.counts.written > 0
@@ -37,7 +42,7 @@ struct IncidentDetector {
         return found
     }
 
-    /// Inspects a commit that contradicts a stored one, before either is removed.
+    /// Reports the records on both sides of a fork. Call this before either commit is removed.
     func inspect(contested commit: AdmittedCommit, in work: inout Workspace) {
         let header: CommitHeader = commit.commit.header
         for (held, _) in work.records(of: header.log, in: header.range) {
@@ -53,7 +58,7 @@ struct IncidentDetector {
         }
     }
 
-    /// Inspects a commit that has extended a log.
+    /// Reports a rollback if a peer's commit has unexpectedly extended one of this node's own logs.
     func inspect(new commit: AdmittedCommit, in work: inout Workspace) {
         guard commit.commit.header.author.node == node else { return }
         let header: CommitHeader = commit.commit.header

@@ -4,15 +4,16 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Takes a peer's message through validation, fork resolution and merging, and advances the log.
+/// Takes a peer's commits through validation, fork resolution and merging, and advances their log.
 ///
-/// This is the only way in for records of other nodes. A log's *frontier* is the sequence number up
-/// to which this node knows it. A message is either a *run*, which extends a log past its frontier,
-/// or a *fill*, which supplies commits behind the frontier.
+/// This is the only way in for records of other nodes. A message has commits of one log, which this
+/// node knows up to a sequence number, the frontier. There are two kinds of message:
 ///
-/// A node has a log per scope and writer generation, and its logs in one scope are a *family*. A
-/// log's first commit has its *lineage*: the earlier logs whose records its writes supersede. A
-/// record's causal *context* names the other versions that it supersedes.
+/// - A *run* (`advancesLog`) is a contiguous stretch, such as 11 to 20, that moves the frontier.
+/// - A *fill* has individual commits behind the frontier, such as one that was corrupt here.
+///
+/// If the author has signed two commits with the same sequence numbers, the log has forked, and
+/// `ForkResolver` picks the winner.
 struct CommitIngester {
     private let context: RuleContext
     private let validator: CommitValidator
@@ -20,6 +21,7 @@ struct CommitIngester {
     private let forks: ForkResolver
     private let incidents: IncidentDetector
     private var merger: CommitMerger
+    /// Tracks counter records that relays have skipped, but that duplicate detection needs to see.
     private(set) var gaps: GapTracker
 
     init(_ context: RuleContext, input: RuleInput) {
@@ -39,6 +41,7 @@ struct CommitIngester {
     ) {
         let (scope, node) = (message.scope, message.author.node)
         reads.certificates.insert(node)
+        // If the author is revoked, the inventory lists its commits that remain valid.
         reads.inventories.insert(message.log)
         reads.oldestOwnEntry = true
         reads.families.insert(LogFamilyID(scope: scope, node: context.node))
@@ -53,6 +56,7 @@ struct CommitIngester {
             if !message.isRun || node == context.node { forks.addReads(of: commit, to: &reads) }
             for record in list {
                 reads.keys.insert(KeyName(scope: scope, key: record.key))
+                // Idempotency entries reveal whether two servers have applied the same request.
                 if let name = RequestInfo(record.extensions) {
                     reads.idempotency.insert(RequestIdentity.neighbourEntry(name.id, in: scope))
                     reads.idempotency.insert(RequestIdentity.ownEntry(name.id, in: scope))
@@ -66,8 +70,8 @@ struct CommitIngester {
         reads.commits[message.log, default: []] +=
             message.isRun ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
         reads.lastCommits.insert(message.log)
-        // A commit that loses a fork goes back to its author with its records. A fill may also find
-        // rows whose commit is corrupt.
+        // Load the stored records in these ranges. They are needed if their commit loses a fork,
+        // and they may exist without a commit if that was corrupt.
         reads.records[message.log, default: []] += ranges
     }
 
@@ -76,7 +80,8 @@ struct CommitIngester {
     ///
     /// - Parameters:
     ///   - records: The decoded records of each commit.
-    ///   - author: Must have no open drafts, because the message may end its generation.
+    ///   - localAuthor: This node as a writer. Its pending writes must be signed first, because
+    ///     the message may force it to switch to new logs (a new writer generation).
     mutating func ingest(
         _ received: ReceivedCommits, records: [[Record]], author: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
@@ -91,8 +96,8 @@ struct CommitIngester {
         } catch {
             outcome.refusal = error
         }
-        // If a peer knows more of this generation than its author, then the author has lost its
-        // latest writes, or a copy of it is running.
+        // If a peer knows more of this node's current log than the node itself, then the node has
+        // lost its latest writes, or a clone is running. Appending could reuse sequence numbers.
         if log.author == author.initial,
             outcome.stored > 0 || outcome.hasGap || outcome.isFork || outcome.hasAdvanced
         {
@@ -112,6 +117,7 @@ struct CommitIngester {
     ) throws(Refusal) {
         let message: CommitsMessage = received.message
         let certificates: [Certificate] = try authorize(message, in: work, outcome: &outcome)
+        // Old commits are still of use if the author resends counter records that a relay skipped.
         let isBackfill: Bool = try gaps.backfill(
             from: received, records: records, certificates: certificates, validator: validator,
             author: author, in: &work, retries: &followUps.retries)
@@ -119,17 +125,17 @@ struct CommitIngester {
         if skipsKnownCommits(message, in: work), message.through <= head.frontier {
             return outcome.isDuplicate = !isBackfill
         }
-        // Records beyond a gap would be in no digest, so they could supersede what peers hold
-        // without any peer learning of them. Anti-entropy fetches them in order.
+        // Reject commits beyond a gap; anti-entropy will fetch them in order. Its digests end at
+        // the frontier, so such records could supersede others here without any peer noticing.
         if message.isRun
             ? message.after > head.frontier
             : message.commits.contains(where: { $0.header.first > head.frontier })
         {
             // A fill of bare headers does not show that anything is missing here.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
-            // Keep no header of a run from the middle of an unknown log. That would admit contexts
-            // that name the log, but what they supersede depends on its lineage, and the first
-            // commit may never arrive.
+            // The last header still proves the log's length, which unblocks records that depend on
+            // the log. Skip this for a run of an entirely unknown log: what those records supersede
+            // depends on the log's first commit, and that may never arrive.
             if !message.isRun || head.provenTo > 0 {
                 keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
             }
@@ -148,6 +154,8 @@ struct CommitIngester {
         guard message.isRun, let last, last.header.last > head.frontier else { return }
         outcome.hasAdvanced = true
         work.moveHead(to: last.header, last.signature, in: context.mesh, followUps: &followUps)
+        // A neighbour is a server that shares this node's clients, so both may have counted a
+        // retried increment. If the run skipped counter records, the neighbour must resend them.
         if message.author.node != context.node, context.isNeighbour(message.author.node, in: work) {
             outcome.needsBackfill = gaps.noteSkippedCells(
                 in: admitted, of: received, after: head.frontier, work: &work)
@@ -182,9 +190,10 @@ struct CommitIngester {
         return certificates
     }
 
-    /// A run skips the commits behind the frontier, unless its log is in a summary (a node's list
-    /// of old logs that may be dropped). Such a log may be left out of this node's digests, so
-    /// anti-entropy would never compare its records. Its runs are therefore handled like fills.
+    /// Whether the message's commits behind the frontier can be ignored, as is usual for a run.
+    ///
+    /// The exception is an old log that its author has marked as deletable by signing a summary.
+    /// This node's digests may omit that log, so anti-entropy would never compare its records.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
         message.isRun
             && !work.generations(in: message.scope).isSummarised(message.author, through: 1)
@@ -225,10 +234,11 @@ struct CommitIngester {
         return admitted
     }
 
-    /// Keeps the furthest header of a message that is not applied, as proof of how far its author
-    /// has written. Contexts that name those dots are then admitted without waiting for the log.
+    /// Stores the last header of a message that cannot be applied, as proof of how far its author
+    /// has written. Records that refer to that part of the log then need not wait for it.
     ///
-    /// Any policy that lets the author write will do, since the author could have used that one.
+    /// The header names a namespace policy, which may be unknown here. It suffices that some known
+    /// policy lets the author write, since the author could have named that one instead.
     private func keepLastHeader(
         of received: ReceivedCommits, _ certificates: [Certificate], in work: inout Workspace,
         outcome: inout IngestOutcome
@@ -272,7 +282,8 @@ struct CommitIngester {
     ) -> Commit? {
         guard let first = commits.first?.commit.header else { return nil }
         let frontier: UInt64 = work.head(first.log).frontier
-        // A generation's lineage must be known before its first record is merged.
+        // A log's first commit has its lineage: the node's earlier logs that this log follows. The
+        // merge needs it to decide what the records supersede.
         if first.first == 1, frontier == 0 { work.inherit(first) }
         let isFromNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
         let recordCount: Int = commits.reduce(0) { $0 + $1.records.count }
@@ -281,6 +292,7 @@ struct CommitIngester {
         for (index, admitted) in commits.enumerated() {
             let header: CommitHeader = admitted.commit.header
             let isFill: Bool = !isRun || header.last <= frontier
+            // Detect and resolve a fork.
             let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
             let rivals: [HeldCommit] = ForkResolver.rivals(of: header, among: overlapping, in: work)
             if isFill {
@@ -291,7 +303,8 @@ struct CommitIngester {
                 incidents.inspect(contested: admitted, in: &work)
             }
             for rival in rivals where header.author.node == context.node {
-                // A losing commit is removed with its superseded records.
+                // If the rival loses, its superseded records are deleted too. Save them for the
+                // check for records that another node overwrote without having seen them.
                 followUps.forkLosses.suspects[header.log, default: []] +=
                     work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
                         \.held)
@@ -304,6 +317,7 @@ struct CommitIngester {
                 if isRun { break }
                 continue
             }
+            // The commit is accepted. Look for requests that were applied twice, and then merge it.
             RetryInspector(author: author).inspect(
                 admitted, isFromNeighbour: isFromNeighbour, in: &work,
                 retries: &followUps.retries)

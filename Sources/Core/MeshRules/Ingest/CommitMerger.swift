@@ -4,18 +4,19 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Stores an admitted commit, and merges each of its records into the live versions of its key.
+/// Stores a peer's validated commit, and merges each record into the live versions of its key.
 ///
-/// A node has one log per scope and writer *generation*, and starts a new generation whenever it
-/// might reuse a sequence number. A *dot* is a record's position in a log.
+/// A record either becomes live, or is superseded by a stored version. Superseded records are
+/// stored too, under a quota (`UndoBucket`), because a revocation or a fork may remove their
+/// successor. If the peer's view proves to be outdated, `outcome.replies` gets what it lacks.
 struct CommitMerger {
     private let node: NodeID
     private let now: UInt64
     private let root: RootDocument
     private let ownCertificates: [Certificate]
-    /// The generations in which this process has written, so that it should know all their records.
-    /// The current generation is left out after a clock jump: the machine may have been restored
-    /// from a snapshot, and then unknown records of that generation are expected.
+    /// The writer generations (one log per scope each) in which this process has written. It should
+    /// know all their records. The current one is left out after a clock jump: the machine may have
+    /// been restored from a snapshot, and then unknown records of that generation are expected.
     private let ownGenerations: [WriterGeneration]
     /// This node's logs for which a peer has sent commits that directly follow the last stored one.
     private var continuedLogs: Set<LogName> = []
@@ -30,15 +31,15 @@ struct CommitMerger {
             + (input.hasClockJumped ? [] : [input.generation])
     }
 
-    /// Notes that the records of a log that arrive next were written after all that are here.
+    /// Declares that the log's arriving records continue its hash chain, and so are not concurrent.
     mutating func noteContinuation(of log: LogName) {
         if log.author.node == node { continuedLogs.insert(log) }
     }
 
     /// - Parameters:
-    ///   - stored: The same commit as it is held here, possibly with other records present.
-    ///   - isFill: Whether the commit lies in the part of the log already known. The sender is then
-    ///     told what supersedes its records.
+    ///   - stored: The same commit, if it is stored here, possibly with other records present.
+    ///   - isBehindFrontier: Whether the commit lies in the part of the log already known. The
+    ///     sender is then told what supersedes its records.
     func merge(
         _ admitted: AdmittedCommit, into stored: HeldCommit?, isFill: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
@@ -68,7 +69,8 @@ struct CommitMerger {
             }
             rows[sequence] = HeldCommit.Row(id: id, isLive: isLive)
         }
-        // Both proofs lead to the same signed root, so their union does too.
+        // Both Merkle proofs lead to the same signed root, so their union does too. The parity
+        // allows a record's hash to be recovered if its row is corrupted later.
         let proof: CommitProof = stored.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
         work.storeCommit(
             header, commit.signature, proof: proof,
@@ -105,6 +107,7 @@ struct CommitMerger {
                     rescue(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: held.dot)
+                // If this node's log has forked, the other node may not have seen `old` at all.
                 if old.dot.author.node == node, held.dot.author.node != node {
                     followUps.forkLosses.note(old, of: scope, replacedBy: held, now: now, in: work)
                 }
@@ -112,6 +115,7 @@ struct CommitMerger {
             work.insert(held, in: scope, bytes: bytes)
             followUps.noteLive(held.record, of: scope, root: root, in: &work)
             if held.merge == .counter {
+                // Check whether a bounded counter has fallen below zero.
                 let counter: KeyName = KeyName(scope: scope, key: held.record.key)
                 FloorBreach.watch(counter, before: live, at: node, in: &work)
             }
@@ -139,7 +143,7 @@ struct CommitMerger {
             return false
         }
         if wasLive, work.head(LogName(scope: scope, author: held.dot.author)).forksAt != nil {
-            // The sender does not know that the log has forked.
+            // The sender does not know that the log has forked, so send the headers that prove it.
             outcome.evidence.append(.evidence(scope, held.dot.author))
         }
         // The record that superseded it may have been removed without this node noticing.
@@ -151,8 +155,9 @@ struct CommitMerger {
         return true
     }
 
-    /// What a peer needs to see that `winner` supersedes `dot`: the winning record and, unless that
-    /// record covers `dot` directly, its log's first commit, which lists the earlier logs.
+    /// What a peer needs to see that `winner` supersedes `dot`. The winning record suffices if it
+    /// is in the same log, or its version vector names `dot`. Otherwise the peer also needs the
+    /// header at sequence number 1 of the winner's log, which lists the earlier logs it follows.
     private static func proof(
         that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [HeldVersion]
     ) -> [StreamRequest] {

@@ -7,7 +7,6 @@ internal import MeshTrust
 /// A peer's commit that has passed validation.
 struct AdmittedCommit {
     private(set) var commit: Commit
-    /// The hash of each record that the commit carries.
     private(set) var ids: [Digest]
     private(set) var records: [Record]
     let merge: MergeKind
@@ -60,7 +59,7 @@ struct CommitValidator {
     ///
     /// - Parameters:
     ///   - certificates: Those of the author, who must have at least one.
-    ///   - previous: The permit of the previous commit of the same message; nil for the first.
+    ///   - previous: The result for the previous commit of the same message; nil for the first.
     func admit(
         at index: Int, of received: ReceivedCommits, records: [Record],
         certificates: [Certificate], permit previous: inout Permit?, in work: inout Workspace
@@ -73,13 +72,15 @@ struct CommitValidator {
             permit = try authorize(header, certificates: certificates, in: &work)
             previous = permit
         }
+        // A critical extension comes from a newer release, and must not be ignored.
         guard header.extensions.firstCriticalTag == nil else { throw .refused(.newer) }
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // A header can declare that its author has seen (inherits) its own earlier logs, which this
-        // node must then know. A summary, which only lists old logs so that they can be deleted, is
-        // exempt. So are counters, whose records are ordered by content.
+        // A log's first header lists the ends of its author's earlier logs, and the new log follows
+        // those. They are causal dependencies, with two exceptions. Counter records are ordered by
+        // their content. A *summary* is an empty commit that lists old logs so that they can be
+        // deleted, so those logs may never arrive.
         if !header.author.generation.isSummary, permit.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
@@ -110,6 +111,7 @@ struct CommitValidator {
     ) throws(Obstacle) {
         guard record.extensions.firstCriticalTag == nil else { throw .refused(.newer) }
         guard Self.hasShape(record, of: merge, by: dot.author) else { throw .refused(.wrongMerge) }
+        // System documents, such as revocations, have signatures of their own to check.
         do throws(Refusal) {
             try DocumentAdmission.validate(record, in: scope, root: root)
         } catch { throw .refused(error) }
@@ -129,6 +131,7 @@ struct CommitValidator {
         }
     }
 
+    /// Whether a record is well formed for its merge kind. `part` names a field of an object.
     private static func hasShape(_ record: Record, of merge: MergeKind, by author: Author) -> Bool {
         switch merge {
         case .register: record.part.isEmpty
@@ -145,13 +148,13 @@ struct CommitValidator {
     /// seen must be known to exist. Otherwise a peer could invent a dot, and supersede records that
     /// are not written yet.
     ///
-    /// A signed header has to suffice as proof. Superseded records are not sent, so two logs that
-    /// name each other might otherwise wait for each other.
+    /// The record itself is not required, only a signed header that reaches its sequence number.
+    /// Superseded records are not sent, so two logs that name each other could otherwise deadlock.
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).provenTo >= dot.sequence { return }
-        // A summary proves the length of deleted logs. If the node signed two conflicting
-        // summaries, the discarded one may have been the only proof, so do not wait then either.
+        // The log may be deleted, in which case a summary states its length. If its node signed two
+        // conflicting summaries, one was discarded. That may have listed the dot, so do not wait.
         let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
         if generations.summarisedEnd(of: dot.author.generation) >= dot.sequence
             || generations.hasForkedSummary

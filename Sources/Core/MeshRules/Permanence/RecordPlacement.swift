@@ -4,16 +4,18 @@ package import MeshCore
 internal import MeshReplication
 package import MeshTrust
 
-/// Decides where a server stores copies of a record that must survive the loss of its log, such as
-/// a policy or an erasure. See `PermanentRecord`.
+/// Decides where a server stores copies of a `PermanentRecord`, such as a policy or an erasure.
+///
+/// Such a record must survive even if its log is revoked or rolled back. A record for one site or
+/// one group of sites is on few servers, so the centre places copies at other sites.
 package struct RecordPlacement: Sendable {
     package enum Target: Hashable, Sendable {
         /// The record's own scope, from which the record has been lost.
         case original
         /// A copy for the centre, because this server may not write the original.
         case upstream(site: String)
-        /// A copy of a group's erasure for a site that has left the group, but may hold its
-        /// records.
+        /// A copy for a site that has left a group. The site no longer receives the group's
+        /// records, but must still learn of an order to erase those on its disk.
         case formerHolder(site: String)
         /// A copy from which a restored or new central server recovers the record.
         case backup(site: String)
@@ -21,18 +23,20 @@ package struct RecordPlacement: Sendable {
 
     private static let backupSiteCount: Int = 3
 
+    /// This server's newest certificate, with the groups that it belongs to now.
     private let own: Certificate
+    /// Its certificates with all past and present groups, against which peers check its writes.
     private let writers: [Certificate]
     private let fleet: FleetState
-    /// The certificates of each member that is not central, the newest first.
+    /// For each site, the certificates of each active non-central server, the newest first.
     private let members: [String: [[Certificate]]]
-    /// Every site that was ever known, the one with the oldest ticket first.
+    /// Every other site that was ever known, in the order of enrolment.
     private let sitesByAge: [String]
     private let ranks: [String: Int]
 
     /// - Parameters:
-    ///   - own: this server's certificates, the newest first.
-    ///   - known: every known certificate. Only a central server needs them.
+    ///   - ownCertificates: this server's certificates, the newest first. Returns nil if empty.
+    ///   - allCertificates: every known certificate. Only a central server needs them.
     ///   - isGone: whether a server was revoked or has left.
     package init?(
         own: [Certificate], fleet: FleetState, known: [Certificate], isGone: (Certificate) -> Bool
@@ -44,7 +48,7 @@ package struct RecordPlacement: Sendable {
         let histories: [NodeID: [Certificate]] = Dictionary(grouping: others, by: \.node)
         var members: [String: [[Certificate]]] = [:]
         var names: Set<[String]> = []
-        // A later ticket of the same name replaces a server.
+        // A server that enrols under an existing name replaces the older one, so take the newest.
         for certificate in others
         where names.insert([certificate.ticket.site, certificate.ticket.node]).inserted {
             guard !isGone(certificate), let history = histories[certificate.node],
@@ -93,7 +97,8 @@ package struct RecordPlacement: Sendable {
                 chosen.append(.backup(site: candidate))
             }
         }
-        // A shard of the centre may serve few sites, but all shards share the centre's own site.
+        // If the centre is sharded, this shard may serve too few sites. It then also uses the site
+        // of the centre's own applications, which all shards share.
         let shared: String = own.ticket.appSite
         if chosen.count < Self.backupSiteCount, own.ticket.isCentral, shared != own.ticket.site,
             site != nil, site != shared

@@ -7,9 +7,9 @@ internal import MeshReplication
 ///
 /// Corruption is handled row by row, so the other records of the same commit stay available. They
 /// need the lost record's hash for their Merkle proof, and the commit's XOR parity may recover it.
-/// A *hole* marks a record to refetch, and *unproven* marks records whose proof must be refetched.
+/// If the commit or its proof is lost, its records stay readable here, but are marked *unsigned*:
+/// peers would not accept them, so the commit has to be refetched.
 struct Quarantine {
-    /// What the transaction must do next.
     struct Outcome {
         /// Whether records vanished whose keys are unknown, so the feed cannot report them.
         var invalidatesCursors = false

@@ -2,22 +2,20 @@
 
 internal import MeshCore
 
-/// Drops the oldest superseded records of the shares that exceed their quota.
+/// Drops the oldest superseded records of the buckets that exceed their quota.
 ///
-/// Superseded records are retained so that a revoked server's overwrites can be undone. A *share*
-/// (`UndoShare`) is the group of such records with the same author and the same superseding node.
+/// Superseded records are retained so that a revoked server's overwrites can be undone. A bucket
+/// (`UndoBucket`) is the group of such records with the same author and the same superseding node.
 struct HistoryTrim {
     private enum Phase {
-        /// Waits for the oldest records of the shares. The payload is each share's excess.
+        /// Waits for the oldest records of the buckets. The payload is each bucket's excess.
         case selecting([UndoShare: UndoUsage])
         /// Waits for the commits of the selected records.
         case dropping([SupersededRow])
     }
 
     private var phase: Phase
-    /// What the first phase reads.
     let reads: ReadSet
-    /// The logs that lost records.
     private(set) var trimmedLogs: Set<LogName> = []
 
     /// Whether enough has accumulated to make a trim worthwhile.
@@ -28,7 +26,7 @@ struct HistoryTrim {
         }
     }
 
-    /// Returns nil if every share is within its quota.
+    /// Returns nil if every bucket is within its quota.
     init?(_ shares: [UndoShare: UndoUsage]) {
         var excess: [UndoShare: UndoUsage] = [:]
         var reads = ReadSet()

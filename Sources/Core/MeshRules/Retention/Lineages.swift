@@ -3,18 +3,25 @@
 internal import MeshCore
 internal import MeshReplication
 
-// A family is one node's logs in a scope, one for each of its writer generations. A lineage is a
-// chain of those generations, each of which has seen the logs of the earlier ones and lists them in
-// its first commit (`inherits`). A summary is a generation without records, which only lists a
-// lineage so that the lineage's logs can be dropped.
+// A node begins a new log, identified by a writer generation, whenever it may have lost writes, as
+// after a reboot. Each log's first commit lists the earlier logs that it follows, with their last
+// sequence numbers. This list is its *lineage*:
+//
+//     log A: []      log B: [A: 12]      log C: [A: 12, B: 7]
+//
+// A version vector that names C thus covers A and B too. So that old logs can be deleted without
+// losing this order, the node later signs a *summary* of the chain: [A: 12, B: 7, C: 21]. A summary
+// is stored as a log without records, under a reserved generation number.
 extension LogFamily {
-    /// Whether a revocation of the node must keep a generation's log valid even if the log has no
-    /// records, because other nodes' version vectors may depend on the lineage that it lists.
+    /// Whether a log without records must stay valid when its node is revoked.
     ///
-    /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time. A log
-    ///   without records has no timestamp to compare with that time, and other servers may hold
-    ///   records that an attacker wrote to it. Only a summary is kept in that case.
-    /// - Returns: False for a summary that disagrees with the first commit of a listed generation.
+    /// Its lineage may still matter. If another node's tombstone names only B above, then dropping
+    /// B would revive the deleted value in A. A summary is kept for the same reason, unless it
+    /// contradicts the first commit of a log that it lists.
+    ///
+    /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time, such as
+    ///   that of a theft. Only summaries are kept then. An ordinary log may be empty here and have
+    ///   a thief's records elsewhere, and without records this server cannot date it.
     func isReliedOn(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
         let lineage = heads[generation]?.inherits ?? []
         guard generation.isSummary else { return !hasTimeLimit && !lineage.isEmpty }
@@ -26,12 +33,14 @@ extension LogFamily {
         }
     }
 
-    /// The lineages that no later generation continues and no summary lists, the longest first.
+    /// The chains of logs that no later log continues and no summary lists, the longest first.
     func openLineages(except current: WriterGeneration) -> [[Inheritance]] {
+        // Start with the logs that reach beyond what any summary lists of them.
         var open = heads.all.filter { generation, head in
             generation != current && !generation.isSummary
                 && head.frontier > generations.summarisedEnd(of: generation)
         }
+        // Drop each log that another one follows up to its end. The rest are the tips of chains.
         for entry in open.values.flatMap(\.inherits)
         where entry.through >= open[entry.generation]?.frontier ?? .max {
             open[entry.generation] = nil

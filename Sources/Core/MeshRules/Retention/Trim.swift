@@ -2,8 +2,8 @@
 
 /// Calculates how many retained superseded records to delete when they exceed their capacity.
 ///
-/// Superseded records are retained so that a revoked server's overwrites can be undone. A *share*
-/// holds those with the same writer and overwriter. Shares divide the capacity by max-min fairness.
+/// Superseded records are retained so that a revoked server's overwrites can be undone. A bucket
+/// has those with the same writer and overwriter. Buckets divide the capacity by max-min fairness.
 package enum Trim {
     /// The maximum number of records that one trim deletes from each `UndoClass`.
     package static let rowsMax = 2048
@@ -11,7 +11,7 @@ package enum Trim {
     package static let slack = 512
     private static let estimateMarginBytes: Int = 1 << 20
 
-    /// How much each share has to lose for the total to fit. The largest shares lose first.
+    /// How much each bucket has to lose for the total to fit. The largest buckets lose first.
     static func excess(
         of shares: [UndoShare: UndoUsage], capacity: UndoUsage
     ) -> [UndoShare: UndoUsage] {
@@ -25,7 +25,7 @@ package enum Trim {
         return excess
     }
 
-    /// How many of each share's oldest records to read, up to `rowsMax` in total.
+    /// How many of each bucket's oldest records to read, up to `rowsMax` in total.
     static func rows(of excess: [UndoShare: UndoUsage]) -> [UndoShare: Int] {
         var (left, rows) = (rowsMax, [UndoShare: Int]())
         let order = excess.sorted { lhs, rhs in
@@ -43,13 +43,13 @@ package enum Trim {
 
     /// A generous estimate of the records that make up an excess, from their average size.
     ///
-    /// Without this limit, each trim of a share of large records would read the whole share.
+    /// Without this limit, each trim of a bucket of large records would read the whole bucket.
     static func rowEstimate(for excess: UndoUsage, of usage: UndoUsage) -> Int {
         let average: Int = max(1, usage.bytes / max(1, usage.rows))
         return max(excess.rows, excess.bytes / average + estimateMarginBytes / average + 1)
     }
 
-    /// Finds the highest cap under which the total fits, and returns each share's excess over it.
+    /// Finds the highest cap under which the total fits, and returns each bucket's excess over it.
     private static func excessOverFairShare(_ amounts: [UndoShare: Int], _ capacity: Int)
         -> [UndoShare: Int]
     {

@@ -26,7 +26,7 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
 
 /// The superseded records of one class that have the same author and the same superseding node.
 ///
-/// When a class is full, its largest shares are trimmed. Two compromised servers that keep
+/// When a class is full, its largest buckets are trimmed. Two compromised servers that keep
 /// overwriting each other thus evict their own history, and not that of pairs that use less space.
 /// Writer generations are ignored, because a node can begin any number of them.
 package struct UndoShare: Hashable, Sendable {
@@ -34,13 +34,13 @@ package struct UndoShare: Hashable, Sendable {
     /// A 60-bit hash of the two nodes, which is too long for an attacker to craft a collision.
     private let pair: UInt64
 
-    /// File chunks get shares of their own, because one file would otherwise evict all history.
+    /// File chunks get buckets of their own, because one file would otherwise evict all history.
     init(_ scope: Scope, of old: HeldVersion, by new: Dot) {
         var finder = Finder()
         self = finder.share(scope, of: old, by: new)
     }
 
-    /// Hashes only once for a run of records of the same share.
+    /// Finds a record's bucket, and hashes only once for consecutive records of the same bucket.
     struct Finder {
         private var last: (inputs: (UndoClass, NodeID, NodeID, Bool), share: UndoShare)?
 
@@ -57,7 +57,7 @@ package struct UndoShare: Hashable, Sendable {
         }
     }
 
-    /// The share of the application records that a node has superseded itself.
+    /// The bucket of the application records that a node has superseded itself.
     init(ownOf node: NodeID) { self.init(.own, author: node, by: node) }
 
     private init(_ undo: UndoClass, author: NodeID, by: NodeID, isFilePart: Bool = false) {
@@ -66,7 +66,7 @@ package struct UndoShare: Hashable, Sendable {
         pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
 
-    /// The stored form, with the class in the bits above `pair`.
+    /// The stored form, with the class in the bits above `pairHash`.
     package var number: Int64 { Int64(UInt64(undo.rawValue) << Self.pairBits | pair) }
 
     /// Decodes the stored form. A corrupt class is read as `own`.
@@ -115,7 +115,7 @@ package struct SupersededRow: Sendable {
     }
 }
 
-/// The space that the superseded records of a class or share occupy.
+/// The space that the superseded records of a class or bucket occupy.
 package struct UndoUsage: Hashable, Sendable {
     package var rows: Int
     package var bytes: Int

@@ -13,7 +13,6 @@ package struct CutoffPlan {
     private let log: LogName
     /// The last sequence number of the log.
     private let frontier: UInt64
-    /// All logs of the revoked node in this scope, one for each writer generation.
     private let family: LogFamily
     private let since: UInt64?
     private var lastValid: UInt64

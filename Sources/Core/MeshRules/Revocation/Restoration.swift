@@ -4,10 +4,11 @@ internal import MeshCore
 internal import MeshReplication
 
 /// Undoes the overwrites made by records that a revocation or a fork has removed. For example, if B
-/// superseded A and B is removed, A becomes live again. A *family* is a node's logs in one scope.
+/// superseded A and B is removed, A becomes live again.
 ///
-/// A restored record was retained with its commit's proof, so it replicates like any other. If that
-/// commit was quarantined meanwhile, the next scrub finds the record and fetches the commit again.
+/// Superseded records are retained for this purpose with their signed commits, so a restored record
+/// replicates like any other. If its commit was removed as corrupt meanwhile, the next scrub finds
+/// the record and fetches the commit again.
 struct Restoration {
     private enum Phase {
         /// Waits for the records that the removed ones had superseded.
@@ -25,13 +26,13 @@ struct Restoration {
     private let rewrites: [Rewrite]
     private let context: RuleContext
     private var phase = Phase.collecting
-    /// What the first phase reads.
     let reads: ReadSet
 
     /// - Parameters:
-    ///   - changedLineages: Families that lost a log's first commit, which orders that log after
-    ///     earlier ones. Any superseded record of such a family may be live again.
-    ///   - truncated: Logs whose heads move back to their last remaining commit.
+    ///   - removed: The sequence numbers whose overwrites are to be undone.
+    ///   - changedLineages: Nodes that lost a log's first commit. That commit lists the earlier
+    ///     logs that it follows (its lineage), so any of the node's records may be live again.
+    ///   - truncatedLogs: Logs whose heads move back to their last remaining commit.
     ///   - rewrites: Records that the transaction writes again next. The last phase also reads
     ///     their keys, which saves a round trip.
     init(
@@ -59,6 +60,7 @@ struct Restoration {
         }
     }
 
+    /// Moves the heads of the truncated logs back, and requests the keys of the records to restore.
     private mutating func collect(in work: inout Workspace) -> ReadSet? {
         for log in truncated.sorted() {
             if let last = work.lastCommit(of: log) {
@@ -111,6 +113,7 @@ extension Workspace {
             candidate.held.version, into: live.map(\.version), generations: generations)
         {
         case .superseded(let winner):
+            // Retained records count against a quota for their author and their successor's author.
             let undo = UndoShare(candidate.scope, of: candidate.held, by: winner)
             change(.setSuccessor(candidate.log, candidate.held.dot.sequence, by: winner, undo))
             return false

@@ -21,10 +21,8 @@ struct RevocationCleanup {
     private var phase = Phase.findingCutoffs
     /// The deletions, which are applied only after their records have been archived.
     private var removals: [StoreChange] = []
-    /// What the first phase reads.
     let reads: ReadSet
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
-    /// The logs whose heads must move back.
     private(set) var truncatedLogs: Set<LogName> = []
     /// The nodes and scopes in which a log lost its first commit. That commit holds the *lineage*:
     /// the list of the node's earlier logs whose records this log may supersede.
@@ -34,7 +32,7 @@ struct RevocationCleanup {
     ///
     /// - Parameters:
     ///   - retired: Nodes whose enrolment keys were retired.
-    ///   - inventoried: Logs of revoked nodes whose inventories have just arrived.
+    ///   - withNewInventory: Logs of revoked nodes whose inventories have just arrived.
     init?(_ revocations: [Revocation], retired: Set<NodeID>, inventoried: Set<LogName>) {
         if revocations.isEmpty, retired.isEmpty, inventoried.isEmpty { return nil }
         var reads = ReadSet()

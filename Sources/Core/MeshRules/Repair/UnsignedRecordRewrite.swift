@@ -3,19 +3,18 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Rewrites live records whose commit, and therefore whose proof of authorship, is corrupt.
+/// Rewrites live records that are *unsigned*, because their signed commit is corrupt.
 ///
-/// Peers accept no record without that proof. Normally a peer resends the commit or the author
+/// Peers accept no record without its commit. Normally a peer resends the commit or the author
 /// signs it again. If neither can, this server writes the records again as its own.
 struct UnprovenRewrite {
     /// The most records that one transaction rewrites.
     static let batchSize = CommitHeader.recordsMax
 
     private let scopes: Set<Scope>
-    /// Sites with an unreachable server that may know more.
     private let absentSites: Set<String>
 
-    /// Returns nil if no record lacks its proof.
+    /// Returns nil if there are no unsigned records.
     init?(_ found: [ScopedVersion], absentSites: Set<String>) {
         if found.isEmpty { return nil }
         scopes = Set(found.map(\.scope))
@@ -53,7 +52,7 @@ struct UnprovenRewrite {
         return rewrites
     }
 
-    /// Whether an unreachable server may hold the proof, or may have superseded the record.
+    /// Whether an unreachable server may have the commit, or may have superseded the record.
     private func isAwaited(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { return absentSites.contains(site) }
         return !absentSites.isEmpty

@@ -22,13 +22,12 @@ struct CommitResigning {
     private let context: RuleContext
     private var phase = Phase.findingGaps
 
-    /// - Parameter lost: The first sequence number of each lost commit.
+    /// - Parameter corruptCommits: The first sequence number of each commit to rebuild.
     init(_ lost: [LogName: Set<UInt64>], _ context: RuleContext) {
         self.lost = lost
         self.context = context
     }
 
-    /// What the first phase reads.
     var reads: ReadSet {
         var reads = ReadSet()
         for (log, sequences) in lost {
@@ -87,6 +86,9 @@ struct CommitResigning {
     }
 
     /// Rebuilds the headers in a gap. Returns none unless they chain to the commit after it.
+    ///
+    /// The records do not reveal a header's policy, its lineage or where each commit ended. So this
+    /// tries the plausible combinations until the hash matches.
     private func headers(of log: LogName, in gap: Gap, _ work: inout Workspace) -> [CommitHeader] {
         let ids = work.records(of: log, in: gap.range).map(\.held.id)
         guard ids.count == gap.range.count else { return [] }
@@ -108,13 +110,16 @@ struct CommitResigning {
         return []
     }
 
-    /// Guesses the lineage in a log's lost first commit: the list of this node's earlier writer
-    /// generations that the log continued (`inherits`). A family is all logs of a node in a scope.
+    /// Guesses the *lineage* in a log's lost first commit: the list of this node's earlier logs
+    /// that the log follows. For a log C, the guesses are:
+    ///
+    /// 1. The list in C's loaded head.
+    /// 2. The start of a later log's list. If D lists `[A, B, C]`, then C listed `[A, B]`.
+    /// 3. The empty list.
+    /// 4. A limited number of chains of logs that nothing else continues, since C may have done so.
     private func candidateLineages(of log: LogName, in work: Workspace) -> [[Inheritance]] {
         let family = work.family(LogFamilyID(scope: log.scope, node: log.author.node))
         let generation = log.author.generation
-        // A later generation that continued this log starts its own list with the lost one. If
-        // there is none, the lost list may be an open lineage, which no known log continues.
         let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
             .first { $0.contains { $0.generation == generation } }?.prefix {
                 $0.generation != generation
@@ -124,7 +129,7 @@ struct CommitResigning {
     }
 }
 
-/// Searches for the division of records into commits whose last header has the hash `target`.
+/// Searches for the division of records into commits whose last header has `targetHash`.
 private struct HeaderSearch {
     let log: LogName
     let policy: PolicyID

@@ -2,21 +2,25 @@
 
 internal import MeshCore
 
-/// Indexes the summaries that list one writer generation. A summary is a commit that lists a node's
-/// earlier logs and their ends, so that those logs can be deleted (see `NodeGenerations`).
+/// A reverse index from one old log to the lineage summaries that mention it.
 ///
-/// Nearly every generation has one summary, which is stored inline. A hostile node may sign many.
+/// A summary is a signed list of a node's old logs and their last sequence numbers, which lets
+/// those logs be deleted (see `NodeGenerations`). For example, if summary S is `[A: 12, B: 7]`, the
+/// index for log B has the position `(S, 1)`, and its `highestEnd` is 7.
+///
+/// Nearly every log is in one summary, so that position is inline. A hostile node may sign many.
 struct SummaryListing: Hashable, Sendable {
-    /// An entry in a summary's list. Each summary is identified by a generation number of its own.
     struct Position: Hashable {
+        /// The summary's ID. These IDs are a reserved range of writer generation numbers.
         let summary: WriterGeneration
         let index: Int
     }
 
     /// The position in the lowest-numbered summary, so that equality ignores insertion order.
     private var first: Position?
+    /// The log's index in each of the other summaries.
     private var others: [WriterGeneration: Int] = [:]
-    /// The highest sequence number that any summary lists for the generation.
+    /// The highest sequence number that any summary lists for the log.
     private(set) var end: UInt64 = 0
 
     var isEmpty: Bool { first == nil }
@@ -30,7 +34,7 @@ struct SummaryListing: Hashable, Sendable {
             || others.contains { predicate($0, $1) }
     }
 
-    /// The summary must not have been added before.
+    /// Adds a summary that lists the log up to `listedEnd`. It must not have been added before.
     mutating func add(summary: WriterGeneration, index: Int, through: UInt64) {
         end = max(end, through)
         if let first, first.summary < summary { return others[summary] = index }
@@ -38,7 +42,9 @@ struct SummaryListing: Hashable, Sendable {
         first = Position(summary: summary, index: index)
     }
 
-    /// - Parameter through: Returns the sequence number at an index of a remaining summary.
+    /// Removes a summary, and recomputes `highestEnd` if no other summary reaches it.
+    ///
+    /// - Parameter listedEnd: Looks up the sequence number at a position in a remaining summary.
     mutating func remove(
         summary: WriterGeneration, through: (_ summary: WriterGeneration, _ index: Int) -> UInt64
     ) {

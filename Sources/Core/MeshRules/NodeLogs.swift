@@ -3,7 +3,6 @@
 package import MeshCore
 package import MeshReplication
 
-/// Identifies the logs of one node in one scope.
 package struct LogFamilyID: Hashable, Sendable {
     package let scope: Scope
     package let node: NodeID

@@ -12,7 +12,7 @@ package final class HeldVersion: Sendable {
     package let record: Record
     /// The merge kind of the policy under which it was written.
     package let merge: MergeKind
-    /// The decoded body if the record is a counter cell, which is one node's share of a counter.
+    /// The decoded body if the record is a counter cell, which totals one node's increments.
     package let cell: CounterCell?
 
     package init(dot: Dot, id: Digest, record: Record, merge: MergeKind) {
@@ -23,6 +23,7 @@ package final class HeldVersion: Sendable {
         cell = merge == .counter ? CounterCell(record) : nil
     }
 
+    /// The attributes that decide which of two versions supersedes the other.
     package var version: Version {
         Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge,
@@ -35,7 +36,6 @@ package struct HeldCommit: Sendable {
     package struct Row: Sendable {
         /// The record's stored hash if `isHashTrusted`, and otherwise the hash of its bytes.
         package let id: Digest
-        /// Whether nothing supersedes it.
         package let isLive: Bool
         /// Whether the stored hash shows no sign of corruption.
         package let isHashTrusted: Bool
