@@ -9,19 +9,20 @@ package import MeshTrust
 
 /// A server's protocols as one value: `step` takes an input and the time, and returns effects.
 ///
-/// The engine has no socket, clock, disk or randomness of its own. The same seed and inputs give
-/// the same effects, so the server and the simulator run the same code.
+/// The engine has no socket, clock, disk or randomness of its own. Its caller performs the effects,
+/// and feeds their results back as inputs. The same random seed and inputs give the same effects,
+/// so the server and the simulator run the same code.
 ///
 /// Each component below keeps its state private and appends its effects to an `Output`. The engine
 /// routes every input to the components that it concerns, and fixes their order. Start with
 /// `Replicator` to see how a commit reaches a neighbour and how a network partition heals.
 ///
-/// The gateway is the server that a site elects to carry its WAN traffic. Rights are the amount
-/// that a server may subtract from a bounded counter. Losers are commits that lost a fork.
+/// Servers are grouped into sites, and a server's *neighbours* are the others of its site. Each
+/// site elects one server, its *gateway*, to carry the WAN traffic to the central servers.
 ///
 /// It is copyable only because the compiler takes minutes to check a noncopyable type of this size.
 package struct Engine {
-    /// A seed is reported as down after this many failed dials in a row.
+    /// A seed (bootstrap) address is reported as down after this many failed dials in a row.
     package static let seedFailuresMax: Int = 3
 
     // Members, links and topology.
@@ -58,9 +59,8 @@ package struct Engine {
     /// With more than `linksPerTickMax` links, their timers are not checked before this time.
     private var nextLinkScan: Instant = Instant(nanoseconds: 0)
 
-    /// Creates an engine without links.
-    ///
-    /// - Parameter seed: determines every random choice.
+    /// Creates an engine without links. `seeds` and `configuredSeeds` are bootstrap addresses,
+    /// while `seed` determines every random choice.
     package init(
         own: Certificate, membership: Membership, seeds: [Address], configuredSeeds: [Address] = [],
         secrets: [SecretDocument] = [], limits: EngineLimits = EngineLimits(),
@@ -89,7 +89,7 @@ package struct Engine {
         reportGossip = ReportGossip(own: own.node, now: now)
     }
 
-    /// Takes one input, and returns the effects that the host must perform, in order.
+    /// Takes one input, and returns the effects that the caller must perform, in order.
     package mutating func step(_ input: Input, at now: Instant) -> [Effect] {
         route(input, now)
         for effect in membership.takeEffects() { perform(effect, now) }
@@ -124,6 +124,7 @@ package struct Engine {
         case .syncNow: replicator.syncNow()
         case .hasLosingCommits(let authors): replicator.restoreLosers(of: authors)
         case .acknowledge(let write): acknowledger.wait(for: write, links: links, now: now, &out)
+        // A lookup without a link was for a local write, and one with a link for a peer's request.
         case .commitFound(nil, let log, let end): acknowledger.commitFound(log, end: end)
         case .commitFound(.some, let log, let end):
             ackResponder.commitFound(log, end: end, isDraining: departure.isDraining, &out)
@@ -198,6 +199,7 @@ package struct Engine {
             try negotiator.receive(
                 message, on: link, routes: routes, roster: roster, host: selfCheck,
                 evidence: &replicator.evidence, now: now, &out)
+        // With an empty confirmation, the gateway signals that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
         case .delivered(let positions):
@@ -209,6 +211,7 @@ package struct Engine {
         case .ping(let number):
             out.send(.pong(number), to: id)
             clock.sendTime(to: link, now: now, &out)
+        // On a multiplexed link, pings overtake commits unless they have this reserved number.
         case .pong(LinkMessage.orderedPing) where link.isMultiplexed:
             replicator.receiveOrderedPong(on: link, now: now)
         case .pong(let number):
@@ -241,11 +244,12 @@ package struct Engine {
         case .wantCertificate(let node): credentials.receive(requestFor: node, on: id, &out)
         case .revocation(let bytes): credentials.receive(revocation: bytes, on: id, &out)
         case .secret(let bytes): credentials.receive(secret: bytes, on: id, &out)
+        // A peer leaves its storage key here in escrow, confirms ours, or wants its own back.
         case .deposit(let key): escrow.receive(deposit: key, on: link, own: links.own, &out)
         case .deposited(let name):
             escrow.receive(receipt: name, on: link, membership: membership, &out)
         case .wantKey(let name): escrow.receive(requestFor: name, on: link, &out)
-        // The handshake settles the root document, and only `KeySearch` asks for a key.
+        // These belong to other phases, such as the handshake or `KeySearch` at startup.
         case .root, .key, .noKey, .referral, .relay, .unknown: out.count(.messageUnknown)
         }
     }
@@ -267,7 +271,8 @@ package struct Engine {
             out.emit(.beacon(counter: counter))
         }
         membership.tick(now)
-        // A failing disk may never deliver its counts, so its report does not wait for them.
+        // A health report normally waits for the store to count its records. A failing disk may
+        // never finish that, so the report then goes out at once.
         let isCounting: Bool = reportGossip.requestCounts(now: now, &out)
         if selfCheck.isReportDue || (isCounting && selfCheck.host.diskCondition != .working) {
             publishReport(now)
@@ -322,7 +327,7 @@ package struct Engine {
         if let link { follow(replicator.finishRound(id, &out), on: link, now) }
     }
 
-    /// Takes the store's result for one turn of an anti-entropy round.
+    /// Takes the store's result for one step of an anti-entropy round.
     private mutating func compared(
         _ session: SyncSession, _ result: SyncTurnResult, on id: LinkID, now: Instant
     ) {
@@ -400,7 +405,8 @@ package struct Engine {
         if origin.dialled != nil { follow(.initiate, on: link, now) }
     }
 
-    /// Decides whether a new connection becomes a link. The component that objects disposes of it.
+    /// Decides whether a new connection becomes a link. If it does not, the component that refused
+    /// it has already closed it or taken it over.
     private mutating func accepts(
         _ id: LinkID, _ peer: Certificate, origin: LinkOrigin, now: Instant
     ) -> Bool {

@@ -5,9 +5,9 @@ package import MeshReplication
 
 /// The events that the engine counts, mostly dropped, refused or late messages.
 ///
-/// The raw values are metric names. `OverLimit` means that a queue or quota was full. A "holding"
-/// is a replica's acknowledgement of a commit, and "rights" are a server's allowance to subtract
-/// from a bounded counter. A link is "grafted" when it joins the broadcast tree.
+/// The raw values are released metric names, some in older words. `OverLimit` means that a queue or
+/// quota was full. A "stream" is a range of commits queued for a peer, and "rights" are a server's
+/// allowance to decrement a bounded counter. "Prune" and "graft" are Plumtree's operations.
 package enum EngineEvent: String, CaseIterable, Sendable {
     /// A write timed out before enough replicas had acknowledged it. `ackMet` is the opposite.
     case ackLate = "ack_late"
@@ -49,6 +49,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     /// A site was redirected to other central servers.
     case linkReferred = "link_referred"
     case linkRevoked = "link_revoked"
+    /// A peer was rejected because another node had already used its enrolment ticket.
     case linkTicketUsed = "link_ticket_used"
     /// A log was paused because its next commit lacks a dependency.
     case logWaits = "log_waits"
@@ -62,6 +63,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case toldOutside = "told_outside_networks"
     case memberAway = "member_away"
     case memberRevoked = "member_revoked"
+    /// A message arrived after its link had closed, or was unexpected during enrolment.
     case messageLate = "message_late"
     case messageMalformed = "message_malformed"
     case messageUnknown = "message_unknown"
@@ -76,9 +78,11 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case reportMalformed = "report_malformed"
     case reportOld = "report_old"
     case reportOverLimit = "report_over_limit"
+    /// A health report came from an unknown or revoked server.
     case reportUnknown = "report_unknown"
     case revocationOverLimit = "revocation_over_limit"
     case scopesOverLimit = "scopes_over_limit"
+    /// A peer sent too many changes of the mesh secret.
     case secretOverLimit = "secret_over_limit"
     case rumoursMalformed = "rumours_malformed"
     case streamNotGranted = "stream_not_granted"
@@ -86,6 +90,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case syncFailed = "sync_failed"
     /// Anti-entropy rounds ended without bringing both ends in sync.
     case syncFruitless = "sync_fruitless"
+    /// An anti-entropy message belonged to no round in progress.
     case syncLate = "sync_late"
     case syncRefused = "sync_refused"
     case syncUnanswered = "sync_unanswered"

@@ -17,8 +17,10 @@ package struct LinkID: Hashable, Comparable, Sendable {
     package static func < (lhs: LinkID, rhs: LinkID) -> Bool { lhs.number < rhs.number }
 }
 
-/// Everything that the engine reacts to. Counter *rights* are the amount that a server may subtract
-/// from a bounded counter by itself. A *fence* is a promise never to apply a refused request.
+/// Everything that the engine reacts to. The *host* is the program that runs the engine.
+///
+/// Counter *rights* are the amount that a server may subtract from a bounded counter by itself. A
+/// *fence* is a server's promise never to apply a client request that another server has refused.
 package enum Input: Sendable {
     /// Time has passed. `wall` is the system clock, in milliseconds since 1970.
     case tick(wall: UInt64)
@@ -40,7 +42,7 @@ package enum Input: Sendable {
     /// Another process keeps using this key, possibly on another LAN.
     case cloneDetected
     case dialFailed(address: Address, DialFailure)
-    /// A dial has reached a server that it was to avoid.
+    /// A dial made no link, because it reached a server in the `avoiding` set of `Effect.dial`.
     case dialAvoided(Address, NodeID)
     /// This host has gained an interface or an address.
     case networkChanged
@@ -67,9 +69,9 @@ package enum Input: Sendable {
     // MARK: Responses of the store
 
     case ingested(LinkID, IngestRequest, IngestOutcome)
-    /// The store has computed one turn of an anti-entropy round.
+    /// The store has computed one step of an anti-entropy round.
     case compared(LinkID, SyncSession, SyncTurnResult)
-    /// The store has read part of a stream of commits.
+    /// The store has read a page of commits for a peer. `rest` is nil after the last page.
     case chunk(LinkID, [CommitsMessage], rest: StreamRequest?)
     /// The certificate is verified and saved; nil if it was refused.
     case certificate(LinkID, Certificate?)
@@ -84,6 +86,7 @@ package enum Input: Sendable {
     /// The digest names the peer's key; nil if it could not be saved.
     case keyEscrowed(LinkID, Digest?)
     case escrowedKeyFound(LinkID, Bytes32?)
+    /// Responds to `Effect.storeFence`, and repeats its request number.
     case fenceDecided(LinkID, UInt64, isStored: Bool)
 
     // MARK: From waiting writes
@@ -94,7 +97,8 @@ package enum Input: Sendable {
     case seekRights(RightsSearch.WaitingWrite)
     /// The store has changed its directory of the holders of counter rights.
     case rightsChanged(RightsDirectory.Update)
-    /// Begins the handover of counter rights before a shutdown. The response is `readyToStop`.
+    /// Begins passing this server's counter rights on before a shutdown. The response is
+    /// `readyToStop`.
     case stopping
     /// Asks the neighbours never to apply a refused request. The response is `fenceRoundEnded`.
     case fence(FenceRound)
@@ -113,16 +117,15 @@ package enum Input: Sendable {
 
     /// Starts an anti-entropy round with every peer. Corruption in the store causes one too.
     case syncNow
-    /// Looks for a peer that holds all of `scopes`, which are all that this node holds. The caller
-    /// refuses writes from before this input until the response.
+    /// Prepares to leave the mesh: looks for a peer that has all records of this node's `scopes`.
+    /// The caller refuses writes from before this input until the response.
     case handOver(scopes: [Scope], isForced: Bool)
-    /// A central server of a partitioned mesh is about to leave, and serves no site until `stay`.
+    /// A server of a sharded centre is about to leave, and serves no site until `cancelDeparture`.
     case drain
-    /// Cancels a departure.
     case stay
     /// Announces that this node has left the mesh.
     case leave
-    /// Releases a locked server's key to one host.
+    /// Lets a server fetch its escrowed storage key, if it connects from this address.
     case unlock(NodeID, host: String)
 }
 
@@ -131,7 +134,7 @@ package struct KnownNode: Sendable {
     package let certificate: Certificate
     /// The address at which it was last reached; nil if this node has never reached it by a dial.
     package let address: Address?
-    /// The signed presence with which it left the mesh; nil if it has not left.
+    /// The signed announcement that it has left the mesh; nil if it has not left.
     package let departure: [UInt8]?
     /// Its latest health report, if one is stored.
     package let report: (bytes: [UInt8], age: Duration)?
@@ -190,7 +193,7 @@ package struct LinkOrigin: Sendable {
 
 /// A peer's message on its way through the store.
 package struct IngestRequest: Sendable {
-    /// What the store is given. A parked message keeps the results of its verification here.
+    /// The message with its signature checks, which are reused if it has to be retried.
     package var received: ReceivedCommits
     /// The encoded size, which is returned to the peer as flow-control credit.
     package let byteCount: Int
@@ -198,7 +201,7 @@ package struct IngestRequest: Sendable {
     package var message: CommitsMessage { received.message }
 }
 
-/// The store's result for one turn of an anti-entropy round.
+/// The store's result for one step of an anti-entropy round.
 package enum SyncTurnResult: Sendable {
     case outcome(SyncSession.Outcome)
     /// The peer broke the protocol.
@@ -220,7 +223,7 @@ package enum Effect: Sendable {
 
     /// The store verifies and applies a peer's commits. The response is `ingested`.
     case ingest(LinkID, IngestRequest)
-    /// The store gives a peer rights to a bounded counter. The response is `transferred`.
+    /// The store gives a peer rights to a bounded counter. The response is `rightsTransferred`.
     case transfer(LinkID, RightsRequest)
     /// The store's directory of the holders of rights has to change before the next effect.
     case rightsChanged(RightsDirectory.Update)
@@ -234,22 +237,25 @@ package enum Effect: Sendable {
     case adopt([UInt8])
     /// The host verifies and saves this node's approved certificate, and restarts.
     case enrol([UInt8])
-    /// A peer holds this node's storage key in escrow. The address is where a start can ask for it.
+    /// A peer holds this node's storage key in escrow. The host saves the peer's address, so that
+    /// this node can request the key there at startup.
     case saveKeyHolder(Address?)
     /// The host saves the seeds, and the receipt for the fleet changes that were applied.
     case fleetApplied(FleetReceipt, SeedSelection)
 
-    /// A write that waits for counter rights may be retried, unless no holder is left to ask.
+    /// The write with this ID can stop waiting for counter rights. It should be retried if a holder
+    /// is given; nil means that no rights were obtained.
     case rightsSought(UInt64, from: CounterRights.Holder?)
     /// The host posts `writeTimerFired` after this delay.
     case setWriteTimer(Duration)
-    /// A write has its acknowledgements, or its timeout has passed.
+    /// The write with this ID has its acknowledgements, or its timeout has passed.
     case acknowledged(UInt64, AckTracker.Status)
-    /// A round is complete if every neighbour has stored the fence.
+    /// Responds to the `Input.fence` with this ID. It is complete if every neighbour has stored it.
     case fenceRoundEnded(UInt64, isComplete: Bool)
-    /// The handover of counter rights has ended. This repeats until the host stops the engine.
+    /// This server has finished passing its counter rights on. This repeats until the host stops
+    /// the engine.
     case readyToStop
-    /// Gives away or accepts shares of counter rights. This repeats until it is done.
+    /// Gives away or accepts all of one server's counter rights. This repeats until it is done.
     case moveShares([ShareMove])
     case handedOver(HandOver)
     case note(Notice, LinkID?)

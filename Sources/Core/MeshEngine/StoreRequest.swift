@@ -4,13 +4,13 @@ package import MeshCore
 package import MeshReplication
 
 /// Disk work that the engine asks of its host. Where a case's comment ends in a name, such as
-/// `compared`, the host returns the result in the `Input` of that name.
+/// `streamRead`, the host returns the result in the `Input` of that name.
 package enum StoreRequest: Sendable {
-    /// Answers a peer's anti-entropy message, or begins a session if the turn is nil: `compared`.
+    /// Computes the reply to an anti-entropy message, or for nil a round's opening: `syncComputed`.
     case compare(LinkID, SyncSession, SyncTurn?)
-    /// Reads the next commits of a stream for a peer: `chunk`.
+    /// Reads the next commits of a stream for a peer: `streamRead`.
     case readStream(LinkID, StreamRequest)
-    /// Verifies a certificate before it saves it: `certificate`.
+    /// Verifies a certificate before it saves it: `certificateVerified`.
     case saveCertificate(LinkID, [UInt8])
     /// Reads a node's certificates for a peer: `certificatesFound`.
     case findCertificates(LinkID, NodeID)
@@ -18,9 +18,10 @@ package enum StoreRequest: Sendable {
     case verifyRevocation(LinkID, [UInt8])
     /// Saves a node's address, to be dialled after a restart.
     case saveAddress(NodeID, Address)
-    /// Saves the signed presence with which a node has left; nil if it is back.
+    /// Saves a node's signed announcement that it has left the mesh; nil if it is back.
     case saveDeparture(NodeID, [UInt8]?)
-    /// Gives a returned server back its unspent counter rights, which an operator had reassigned.
+    /// Gives a server back its unspent allowance to decrement bounded counters. An operator had
+    /// reassigned that allowance while the server was down.
     case endRightsRelease(NodeID)
     /// Saves a peer's storage key: `keyEscrowed`.
     case escrowKey(LinkID, NodeID, Bytes32)

@@ -24,8 +24,8 @@ package struct Member: Sendable {
         let served: ClosedRange<UInt16>
 
         /// - Parameters:
-        ///   - own: the hash slot of its site.
-        ///   - served: the slots of the sites that it serves, if it is central; nil for all.
+        ///   - ownSite: the hash slot of its site.
+        ///   - servedSites: the slots of the sites that it serves, if it is central; nil for all.
         package init(own: UInt16 = 0, served: ClosedRange<UInt16>? = nil) {
             self.own = own
             self.served = served ?? (UInt16.min...UInt16.max)

@@ -3,8 +3,7 @@
 internal import MeshCore
 
 /// Stores all members except this node, and keeps its indexes consistent with them. A *presence* is
-/// a member's signed statement of its status, `away` is SWIM's dead, and *vouchers* are the peers
-/// that report a member of another site as reachable.
+/// a member's signed statement of its status, and the state `away` is SWIM's dead.
 struct MemberTable: Sendable {
     let own: NodeID
     let site: String
@@ -13,7 +12,7 @@ struct MemberTable: Sendable {
     private(set) var linked: Set<NodeID> = []
     /// The members that have a timer running. An away member of another site has none.
     private(set) var suspectOrAway: Set<NodeID> = []
-    /// This node and the alive and suspect members of its site.
+    /// Decides who links with whom, among this node and the alive and suspect members of its site.
     private(set) var overlay: Overlay
     private var byShortID: [ShortID: NodeID] = [:]
 
@@ -68,8 +67,8 @@ struct MemberTable: Sendable {
         !overlay.isLargeSite || overlay.isNeighbour(node)
     }
 
-    /// A member is visible to its own site and to the central servers that serve that site. A
-    /// central server is visible to all.
+    /// A member is visible to its own site and to the central servers whose shard covers that
+    /// site's hash slot. A central server is visible to all.
     ///
     /// - Parameter subject: nil for this node.
     func isVisible(_ subject: Member?, to peer: Member) -> Bool {

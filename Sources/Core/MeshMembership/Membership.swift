@@ -5,10 +5,13 @@ package import MeshCrypto
 
 /// Tracks which members of the mesh are reachable.
 ///
-/// Within a site this is SWIM with Lifeguard. Members of other sites are not probed: they are alive
-/// while a link, a linked peer or a neighbour shows it. Two kinds of gossip are signed: a member's
-/// statement of its own status (`Presence`), and its statement that it reaches a member of another
-/// site (`Vouch`). All other gossip is a hint. `MembershipProtocol` is the specification.
+/// Among the members of one site (*neighbours*), this is SWIM with Lifeguard. SWIM's dead state is
+/// called `away`. A member of another site is not probed: it counts as alive while this node has a
+/// link to it, or while a linked peer or a neighbour reports that it is reachable.
+///
+/// Two kinds of gossip are signed: a member's statement of its own status (`Presence`), and its
+/// statement that it reaches a member of another site (`Vouch`). All other gossip is a hint.
+/// `MembershipProtocol` is the specification.
 ///
 /// This type routes each input to its components and applies their decisions. Every change of a
 /// member's state goes through `transition`.
@@ -35,7 +38,6 @@ package struct Membership: Sendable {
 
     package let identity: Identity
     package private(set) var counters: Counters<MembershipEvent> = Counters()
-    /// Whether the centre is sharded into partitions.
     package var isPartitioned: Bool = false
     var keys: DatagramKeys = DatagramKeys()
     private var own: OwnPresence
@@ -152,7 +154,8 @@ package struct Membership: Sendable {
         table.retire(node)
     }
 
-    /// Undoes `retire`. A member that was silent in between stays left until its next presence.
+    /// Undoes `retire`. The member becomes alive if it is linked or has sent a presence since it
+    /// was retired. Otherwise its state remains `left` until its next presence.
     package mutating func reinstate(_ node: NodeID, now: Instant) {
         if node == table.own {
             own.advance(past: presence.version)
@@ -344,6 +347,7 @@ package struct Membership: Sendable {
         effects.append(.datagram(address: address, datagram))
     }
 
+    /// Revives a member on a response. It may be relayed, so it is not proof of authentic contact.
     private mutating func recordContact(with node: NodeID, now: Instant) {
         if table.recordContact(with: node, now: now) { transition(node, to: .alive, now: now) }
     }
@@ -447,7 +451,8 @@ package struct Membership: Sendable {
         broadcast(.presence(presence, address: member.routable), except: isEchoed ? nil : sender)
     }
 
-    /// Supersedes a presence of an earlier process of this node whose version was not lower.
+    /// Handles a presence with this node's key that an earlier process or a clone has signed. Peers
+    /// keep the highest version, so this node announces one well above it.
     private mutating func receiveOwn(_ other: Presence, now: Instant) {
         guard other.version >= presence.version, other != presence else { return }
         guard other.isAuthentic(in: identity.mesh) else { return counters.add(.presenceForged) }

@@ -5,9 +5,10 @@ internal import MeshCrypto
 
 /// Decides whether members of other sites are reachable, without probing them.
 ///
-/// First-hand evidence is a link to the member, or a linked *reporter* of another site that has
-/// forwarded the member's presence (its signed liveness statement). The servers of a site share
-/// their evidence in *vouches*: signed statements that they can or cannot reach the member.
+/// This node has first-hand evidence of a member (the *subject*) if it is linked to it, or to a
+/// *reporter*: a server of another site that has forwarded the subject's signed liveness statement,
+/// its `Presence`. Usually only one server of a site has WAN links. It therefore tells the others
+/// in a signed `Vouch`, such as "I reach central server C".
 struct RemoteLiveness: Sendable {
     struct Verdict {
         var vouchers: [NodeID]
@@ -41,7 +42,7 @@ struct RemoteLiveness: Sendable {
     private var subjectsByReporter: [NodeID: Set<NodeID>] = [:]
     /// The linked members of other sites that leave a ping unanswered.
     private var silent: Set<NodeID> = []
-    /// The newest vouches of neighbours, by subject and then by voucher.
+    /// The newest vouches of neighbours, by subject and then by signer.
     private var received: [NodeID: [NodeID: Vouch]] = [:]
     /// This node's newest vouch for each subject.
     private var issued: [NodeID: Vouch] = [:]
@@ -100,7 +101,7 @@ struct RemoteLiveness: Sendable {
     func isFirstHand(_ member: Member, table: MemberTable, isPartitioned: Bool) -> Bool {
         table.isSameSite(member) || member.isLinked || !validVouches(member.node, table).isEmpty
             || reporters(of: member.node).contains { table[$0]?.site == member.site }
-            // Everyone forwards a central server's departure, as its sites go to another partition.
+            // Everyone forwards a central server's departure, as its sites go to another shard.
             || (isPartitioned && member.isCentral && member.presence?.status == .left)
     }
 
@@ -169,7 +170,7 @@ struct RemoteLiveness: Sendable {
         return [issued[subject]].compactMap(\.self) + others
     }
 
-    /// Whether a neighbour vouches for central servers, and for all of them as silent.
+    /// Whether a neighbour has paths to central servers, but reports an unanswered ping on each.
     func isCentreSilent(at voucher: NodeID, table: MemberTable) -> Bool {
         let statuses: [Vouch.Status] = received.values.compactMap { $0[voucher] }
             .filter { table[$0.subject]?.isCentral == true && isValid($0, table) }.map(\.status)
@@ -180,7 +181,7 @@ struct RemoteLiveness: Sendable {
         received[subject]?.values.filter { isValid($0, table) } ?? []
     }
 
-    /// A vouch expires when its voucher fails or restarts.
+    /// A vouch expires when its signer fails or restarts.
     private func isValid(_ vouch: Vouch, _ table: MemberTable) -> Bool {
         guard vouch.status != .unreachable, let voucher = table[vouch.node] else { return false }
         return table.isSameSite(voucher) && voucher.isActive

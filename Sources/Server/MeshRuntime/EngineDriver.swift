@@ -8,8 +8,8 @@ internal import MeshStore
 
 /// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
 ///
-/// *Rights* are the amount that a server may subtract from a bounded counter, and a *share* is all
-/// of one server's rights. A *fence* is a stored promise never to apply a client's request.
+/// *Rights* are the amount that a server may subtract from a bounded counter. A stopping server
+/// leaves its rights in a neighbour's *custody*. `Effect` documents each effect.
 package struct EngineDriver {
     package private(set) var engine: Engine
     private let writer: StoreWriter
@@ -82,6 +82,7 @@ package struct EngineDriver {
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
                 writer.transfer(request) { scheduler.post(.transferred(link)) }
             }
+        // A neighbour has refused a client's request, and this server promises never to apply it.
         case .storeFence(let link, let number, let fence):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
                 writer.retries.fence(fence) {
@@ -93,6 +94,7 @@ package struct EngineDriver {
         case .rightsChanged(let update):
             store.rights.apply(update)
             rebalancer.note(update, now: scheduler.now)
+            // Rights taken over from a former neighbour must survive a restart.
             guard case .inherited = update else { break }
             scheduler.runStoreWork(mayBlock: true) { [store] in
                 store.attempt("save the inherited counter rights", store.rights.saveInherited)

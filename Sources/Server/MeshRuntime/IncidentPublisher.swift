@@ -11,6 +11,7 @@ internal import Synchronization
 
 /// Publishes the problems that this server detects as replicated incident records for the operator,
 /// such as a cloned server, a forked log, or a bounded counter that fell below zero (its *floor*).
+/// Until then, `IncidentLog.findings` keeps the incidents and the counters that were seen negative.
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
@@ -39,6 +40,7 @@ final class IncidentPublisher: Sendable {
 
     /// Returns whether there is new evidence of a running clone.
     func detectClone(of engine: Engine, now: Instant) -> Bool {
+        // Membership counts the gossip that has this node's signature but is not from this process.
         let superseded: UInt64 = engine.membership.counters[.superseded]
         let isCloned: Bool = state.withLock {
             $0.clones.seesClone(sightings: superseded &+ $0.duplicateBeacons, now: now)
@@ -100,8 +102,9 @@ final class IncidentPublisher: Sendable {
         let home: String = try log.ticket(of: found.server)?.site ?? store.site
         var report: Incident = found
         report.reporters = [store.author.node]
-        // A fork's proof reaches the author's site, which reports it. Discarded records may be
-        // known only here, so they are reported at this site if necessary.
+        // An incident is filed at the site of the server concerned. If we may not write there, we
+        // drop it: the proof of a fork replicates to that site, which then reports it. Discarded
+        // records may be known only here, so they are filed at our own site instead.
         guard log.isWritable(home) || found.kind == .discarded,
             let request = try log.request(
                 changing: found, at: log.isWritable(home) ? home : store.site, report.updating)

@@ -13,7 +13,8 @@ package struct StartupError: Error, CustomStringConvertible {
     package var description: String { "cannot load the revocations: \(cause)" }
 }
 
-/// Brings a store up to date with its root document, and reads what the engine starts from.
+/// Applies the root document (the mesh's signed list of trusted keys) to the store, and reads the
+/// engine's first inputs.
 ///
 /// A server that lacks its revocations would trust stolen keys, so a failure to load them is fatal.
 /// Peers send everything else again, so those failures are reported, and the server starts.
@@ -22,6 +23,7 @@ struct Startup {
     private var store: StoreReader { writer.reader }
 
     func run() throws(StartupError) -> [Input] {
+        // Load the records that must never be lost, before the root document can remove their logs.
         store.permanent.recover()
         var inputs: [Input] = []
         do {
@@ -49,6 +51,7 @@ struct Startup {
     /// Suspends this server's rights to decrement bounded counters until it has synced, because a
     /// neighbour may have taken them over while this server was down.
     private func suspendRights() -> [Input] {
+        // Load which servers' rights an operator has reassigned, and which this one has taken over.
         store.attempt("read the releases of counter rights", store.rights.load)
         store.attempt("read the inherited counter rights", store.rights.loadInherited)
         let hasNeighbours: Bool? = store.attempt("load the neighbours") {
@@ -61,7 +64,7 @@ struct Startup {
         return [.rightsChanged(.starting(true))]
     }
 
-    /// Returns this site's logs, each with the position that the centre has acknowledged. Unsent
+    /// Returns this site's logs, each with the position that the centre has confirmed. Unsent
     /// records are counted from the logs themselves, so a crash cannot hide any.
     private func storedDelivery() throws -> [StoredDelivery] {
         let ticket: Ticket = store.identity.certificate.ticket
@@ -72,6 +75,7 @@ struct Startup {
             store.attempt("load the centre's confirmations", store.deliveries.all) ?? [:]
         let now: UInt64 = store.milliseconds
         let logs = try store.logs.userLogs { site.contains($0) }
+        // A log is "spent" if the store no longer has it.
         store.attempt("delete the confirmations of spent logs") {
             try store.deliveries.remove(Set(confirmed.keys).subtracting(logs.map(\.log)))
         }

@@ -45,6 +45,7 @@ package struct StoreRequestHandler {
             }
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
+            // Sequence number 0 asks for the log's last commit.
             let run = store.attempt("read a log's position") {
                 try sequence == 0
                     ? store.logs.end(of: log) : store.logs.storedRange(sequence, of: log)
@@ -71,11 +72,13 @@ package struct StoreRequestHandler {
         return nil
     }
 
+    /// Computes the reply to a peer's anti-entropy message, or for nil the opening of a round.
     private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> SyncTurnResult {
         let result: SyncTurnResult? = store.attempt("compare digests with a peer") {
             do {
                 if let turn {
                     var outcome: SyncSession.Outcome = try store.answer(turn, in: &session)
+                    // A restored server may decrement bounded counters only once it has caught up.
                     outcome.counters = try store.rights.compare(outcome.scopes, of: session)
                     return .outcome(outcome)
                 }

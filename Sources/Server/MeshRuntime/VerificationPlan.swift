@@ -13,7 +13,7 @@ struct VerificationPlan {
 
     /// Returns the sequence number after which the message's commits are worth verifying.
     mutating func start(of message: CommitsMessage) -> UInt64 {
-        // A run covers the log from `after` to `through`. Any other message is verified in full.
+        // A message that only supplies individual commits is verified in full.
         guard message.isRun else { return 0 }
         let frontier: UInt64 = frontiers[message.log] ?? message.after
         // After a gap the store keeps only the message's last header, so verify only that.

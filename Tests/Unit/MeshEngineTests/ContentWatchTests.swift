@@ -6,7 +6,7 @@ import MeshHealth
 import MeshTesting
 import Testing
 
-/// One shop and the channel `web`, with release 1.1 and a newer release 1.2.
+/// One site and the channel `web`, with release 1.1 and a newer release 1.2.
 private struct Shop {
     private let member = RolloutMember(
         node: TestMesh.bytes(1, 7), site: "s1", groups: [], isCoordinator: false)
@@ -20,7 +20,7 @@ private struct Shop {
             manifest: .zero, manifestBytes: 1, totalBytes: 100, files: 1, created: 0)
     }
 
-    /// Assesses the shop at `seconds`, when it serves release 1.1 and reports the given progress.
+    /// Assesses the site at `seconds`, when it serves release 1.1 and reports the given progress.
     mutating func state(
         at seconds: Int64, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0, reason: String = "",
         canProgress: Bool = true

@@ -13,8 +13,10 @@ import Testing
 @testable import MeshEngine
 
 /// One server of a site, the gateway, carries its traffic to the centre. Another server dials the
-/// centre itself if awaited records stall for about 12 s, or a release (a set of files) for 20 s.
-/// The tests drive the engine of `own`, so a dial to the centre shows that it distrusts the
+/// centre itself if it waits about 12 s in vain for records or their confirmation. For the download
+/// of a release (a published set of files), it waits 20 s.
+///
+/// The tests drive the engine of `own`. If it dials the centre, it has stopped trusting the
 /// gateway.
 @Suite struct `The gateway role` {
     private let mesh: TestMesh
@@ -73,7 +75,7 @@ import Testing
             .encoded
     }
 
-    @Test func `is taken from a neighbour that passes on only its own records`() throws {
+    @Test func `is taken from a neighbour that forwards only its own records`() throws {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         let theirs = try mesh.message(neighbour)
@@ -89,7 +91,7 @@ import Testing
         #expect(dialled == ["centre:7374"])
     }
 
-    @Test func `is taken from a neighbour that withholds the record of a release`() {
+    @Test func `is taken from a neighbour that does not forward a release's announcement`() {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
@@ -103,7 +105,7 @@ import Testing
         #expect(wait(&harness, 16, on: local).dialled.contains("centre:7374"))
     }
 
-    @Test func `stays with a neighbour while the centre says that it stores nothing`() throws {
+    @Test func `stays with a neighbour while the centre reports a stalled disk`() throws {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         let report = centreReport { $0.healthCodes = [.diskStalled] }
@@ -120,7 +122,7 @@ import Testing
         #expect(wait(&harness, 120, on: local, receiving: repeated).dialled.isEmpty)
     }
 
-    @Test func `stays with a neighbour that passes on one release after another`() {
+    @Test func `stays with a neighbour that forwards one download while a second one waits`() {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         for bytes in 0..<6 as Range<UInt64> {
@@ -150,6 +152,7 @@ import Testing
         #expect(wait(&harness, 4, on: local).dialled == ["centre:7374"])
 
         let (uplink, effects) = harness.link(centre, dialled: true, host: "centre", wireVersion: 3)
+        // Anti-entropy starts on the new link, and the centre confirms the write there.
         #expect(effects.syncTurns == 1)
         _ = harness.step(.message(uplink, LinkMessage.delivered([write.log: 1]).encoded))
         #expect(wait(&harness, 5, on: local).closed.isEmpty)
@@ -164,7 +167,7 @@ import Testing
         #expect(wait(&harness, 120, on: local, receiving: .delivered([:])).dialled.isEmpty)
     }
 
-    @Test func `is taken from a neighbour that passes on no release`() {
+    @Test func `is taken from a neighbour that stops forwarding a download`() {
         var harness = EngineHarness(own)
         let local = linkGateway(&harness)
         let manifest: Digest = TestMesh.bytes(3, 3)

@@ -37,7 +37,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         return uplink.state(hasLink: hasLink, needsLink: needsLink, now: at(second))
     }
 
-    @Test mutating func `is broken from three seconds without a link until the next link`() {
+    @Test mutating func `breaks after three seconds without a link, and recovers with one`() {
         #expect(state(0) == .untried)
         #expect(state(3) == .untried)
         #expect(state(4) == .broken)
@@ -75,11 +75,12 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     }
 }
 
-/// A demand is data that a server awaits through its site's gateway. If one stalls, the server
-/// tries its own link to the centre, and bypasses the gateway if that helps. The tests step a
-/// `GatewayMonitor` once a second, with `seen` as its input. A demand for records stalls after more
-/// than 12 s without progress. The first step starts that timer, so the server dials in the 14th
-/// step.
+/// A server awaits data through its site's gateway, such as new prices or the centre's confirmation
+/// of its orders. If nothing arrives, the server tries its own link to the centre, and bypasses the
+/// gateway if that helps.
+///
+/// The tests step a `GatewayMonitor` once a second. Records count as stalled after more than 12 s
+/// without progress. The first step starts that timer, so the server dials in the 14th step.
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
     private static let orders = Demand.upload(
@@ -118,7 +119,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     }
 
     @Test(arguments: [(orders, 12), (prices, 12), (release, 20), (.route, 12), (.centreReport, 12)])
-    mutating func `dials when a demand stalls, and bypasses if that helps`(
+    mutating func `dials when awaited data stalls, and bypasses if that helps`(
         demand: Demand, timeout: Int
     ) {
         seen.demands = [demand]
@@ -131,7 +132,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(!monitor.isInTrial)
     }
 
-    @Test mutating func `waits as long as a demand makes progress`() {
+    @Test mutating func `waits as long as the awaited data makes progress`() {
         seen.demands = [Self.orders]
         #expect(run(1000) { $0.progressed(Self.orders, now: $1) } == 0)
     }
@@ -147,7 +148,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(run(20) { $0.saturated(now: $1) } > 0)
     }
 
-    @Test mutating func `does not blame the gateway for its own pause`() {
+    @Test mutating func `does not count the time for which its process was suspended`() {
         seen.demands = [Self.orders]
         run(1)
         now += 600
@@ -184,7 +185,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         }
     }
 
-    @Test mutating func `ends a bypass only on evidence that is newer than the stall`() {
+    @Test mutating func `ends a bypass only once the gateway reports being in sync again`() {
         stallAndBypass()
         for withheld in [GatewayMonitor.Evidence.responsive, .inSync(at(1)), .unresponsive] {
             evidence = { _ in withheld }

@@ -141,11 +141,13 @@ private let localCases: [Case] = [
     Case("cloned", issues: [.copied, .forked], why: .inSync) {
         ($0.isCopied, $0.forked) = (true, ["s1/a"])
     },
+    // The "notes" are the file of local, unreplicated state.
     Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) { $0.notesFailure = "disk full" },
     Case("overdue backup", issues: [.backupOverdue], why: .inSync) {
         $0.backup = BackupStatus(
             completed: 0, expectedSince: nil, limit: 10, isCentral: false, now: 11)
     },
+    // Some of the site's allowance to decrement bounded counters cannot be used.
     Case("stranded stock", issues: [.stockStranded], why: .inSync) { $0.hasStrandedRights = true },
     Case("short catch-up", issues: [], why: .inSync) {
         $0.notReady = ("catching up", $0.now.advanced(by: .seconds(-59)))
@@ -153,6 +155,7 @@ private let localCases: [Case] = [
     Case("long catch-up", issues: [.notReady], why: .inSync) {
         $0.notReady = ("catching up", $0.now.advanced(by: .seconds(-60)))
     },
+    // The pairs are the numbers of running and of expected standby processes.
     Case("dead standby", issues: [.standbyMissing], why: .inSync) { $0.standbys = (1, 2) },
     Case("running standby", issues: [], why: .inSync) { $0.standbys = (1, 1) },
     Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {
@@ -164,6 +167,7 @@ private let localCases: [Case] = [
     Case("expired certificate", issues: [.certificateExpired], why: .inSync) {
         $0.own = server("a", reports: [.certificateExpired])
     },
+    // Both peers agree with each other, so this server's clock is the wrong one.
     Case("own clock against all", issues: [.clockWrong], why: .clockWrong) {
         $0.clockError = .seconds(-9000)
         for index in 0...1 { $0.peers[index].clockOffset = .seconds(9000) }
@@ -171,9 +175,12 @@ private let localCases: [Case] = [
     Case("neighbour's clock", issues: [.clockWrong], why: .inSync) {
         ($0.peers[0].clockOffset, $0.peers[1].clockOffset) = (.seconds(9000), .zero)
     },
+    // Server b asked for its escrowed storage key a minute ago, and is now running.
     Case("key from a neighbour", issues: [], why: .inSync) {
         $0.peers[0].keyRequests = [("h", .seconds(60))]
     },
+    // Three problems at once: c awaits approval, b cannot start without its escrowed storage key,
+    // and our own key is in escrow with one neighbour but not with the centre.
     Case("keys", issues: [.keyNotEscrowed, .locked, .approvalPending], why: .locked) {
         $0.unapproved = [("s1/c", "h")]
         $0.peers[0] = server("b", .away)
@@ -247,8 +254,8 @@ private let localCases: [Case] = [
         #expect(site.issues.map(\.subject) == ["s1/a"])
     }
 
-    /// The cases go from best to worst. `partly` means that some of the site's servers are
-    /// unreachable, and `dark` that all are.
+    /// The cases go from best to worst. `well` means healthy, `troubled` that a server has a health
+    /// issue, `partly` that some of the site's servers are unreachable, and `dark` that all are.
     @Test func `give a site the worst state of its servers`() {
         func verdict(_ servers: ServerFacts...) -> SiteHealth.Verdict? { shop(servers)?.verdict }
         var lagging = server("a", lacks: 5000)
@@ -320,8 +327,8 @@ extension ServerFacts {
     }
 }
 
-/// The centre must show the issues that a shop sees locally. They reach it in signed reports.
-@Suite struct `The centre's view of a shop` {
+/// The centre must show the issues that a site sees locally. They reach it in signed reports.
+@Suite struct `The centre's view of a site` {
     @Test(arguments: HealthIssue.Code.allCases)
     func `has every issue of a server with its parameters`(code: HealthIssue.Code) throws {
         let issue = HealthIssue(code, "s1/a", with: [.reason: .text("é"), .rate: .number(-7)])
@@ -338,7 +345,7 @@ extension ServerFacts {
     }
 
     @Test(arguments: localCases.filter { !$0.issues.contains(.revoked) })
-    fileprivate func `includes the issues that the shop sees locally`(_ example: Case) throws {
+    fileprivate func `includes the issues that the site sees locally`(_ example: Case) throws {
         let local = Assessment(example.facts)
         let codes = local.own.issues.map(\.code)
         let healthCodes = ServerReport.HealthCode.all.filter { $0.code.map(codes.contains) == true }
@@ -361,7 +368,7 @@ extension ServerFacts {
         #expect(site.issues[0].text(.reason)?.last == "…" && site.issues.last?.number(.count) == 2)
     }
 
-    @Test func `shows a partition within the shop only if both servers are running`() throws {
+    @Test func `shows a partition within the site only if both servers are running`() throws {
         func split(_ servers: ServerFacts...) -> [String]? {
             shop(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
         }
@@ -374,7 +381,7 @@ extension ServerFacts {
         #expect(split(try server("a", .away).missing("b"), server("b")) == [])
     }
 
-    @Test func `is one-way, so a shop gets no details of the centre's issues`() throws {
+    @Test func `is one-way, so a site gets no details of the centre's issues`() throws {
         let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
         let centre = try server("centre").reporting(own: [issue])
         #expect(centre.status.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])

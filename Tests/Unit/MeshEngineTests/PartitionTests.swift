@@ -137,7 +137,7 @@ extension TestMesh {
         #expect(harness.wait(0.2).closed == [id])
     }
 
-    /// A server drains before it leaves the mesh, and `.stay` cancels the departure.
+    /// A server drains before it leaves the mesh, unless the departure is cancelled.
     @Test func `send their sites away while they drain, and take them back if they stay`() {
         var harness = EngineHarness(hq)
         let shop = mesh.certificate("s1")

@@ -186,7 +186,7 @@ import Testing
     }
 
     /// In a fork, an author has signed two commits with the same sequence number. All servers pick
-    /// the same winner. The author needs the losing commit (a "loser") to write its records again.
+    /// the same winner. The author needs the losing commit to write its records again.
     @Test func `returns a fork's losing commit to its author, whoever sent the winner`()
         throws
     {

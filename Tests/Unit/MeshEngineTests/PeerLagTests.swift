@@ -11,8 +11,7 @@ import Testing
 @testable import MeshEngine
 
 /// Operators see how many records each peer lacks. Anti-entropy rounds measure that number, and the
-/// engine updates it between rounds. The tests supply the result of each turn (exchange) of a
-/// round.
+/// engine updates it between rounds. The tests supply the result of each step of a round.
 @Suite struct `The replication lag of a peer` {
     private let mesh: TestMesh
     private let own: Certificate

@@ -51,7 +51,7 @@ private func value(_ result: Bool) -> Bool { result }
         #expect(value(seen.note(log, through: 5)))
         #expect(value(seen.note(log, through: 3)))
         #expect(seen.has(log, through: 5))
-        // `note` returns false if it had to clear the table.
+        // `record` returns false if it had to clear the table.
         #expect(!value(seen.note(other, through: 1)))
         #expect(!seen.has(log, through: 1))
     }

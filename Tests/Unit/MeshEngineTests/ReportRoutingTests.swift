@@ -21,7 +21,7 @@ private final class ReportNetwork {
     /// The servers that never decline relayed reports, like those of release 0.2.0.
     var old: Set<String> = []
 
-    /// A site `pN` is a partition, and `p0` serves the site `s1`.
+    /// A site `pN` is a shard, and `p0` serves the site `s1`.
     init(_ names: [String]) throws {
         let mesh = try TestMesh()
         for name in names {
@@ -90,9 +90,9 @@ private final class ReportNetwork {
     }
 }
 
-/// When the centre is sharded into partitions, each central server's health report should reach
-/// those that need it exactly once. A third server relays it only if there is no direct link, or
-/// for a server of an older release.
+/// When the centre is sharded, each central server's health report should reach those that need it
+/// exactly once. A third server relays it only if there is no direct link, or for a server of an
+/// older release.
 @Suite struct `Health reports of a sharded centre` {
     @Test(arguments: [2, 6])
     func `reach every other partition once, but not that partition's sites`(count: Int) throws {
@@ -110,7 +110,7 @@ private final class ReportNetwork {
     @Test func `reach every server once if only the partitions' gateways are linked`() throws {
         let names: [String] = ["p0/a", "p0/b", "p1/a", "p1/b", "p2/a"]
         let network = try ReportNetwork(names)
-        // Each server `a` is its partition's gateway. A server `b` is linked only to its own `a`.
+        // Each server `a` is its shard's gateway. A server `b` is linked only to its own `a`.
         for (one, other) in [(0, 1), (2, 3), (0, 2), (0, 4), (2, 4)] {
             try network.link(names[one], names[other])
         }

@@ -56,12 +56,12 @@ import Testing
         var harness = EngineHarness(
             mesh.identity("own", site: "hq", central: true, key: EngineHarness.key).certificate)
         // The gateway is the server that keeps a site's links to other sites. This server is not
-        // the gateway, so it closes a link to the shop at once if it has dialled that link itself.
+        // the gateway, so it closes a link to the site at once if it has dialled that link itself.
         let (near, _) = harness.link(gateway.certificate, dialled: false)
         _ = harness.step(.message(near, presence(gateway, .linked)))
         let (far, _) = harness.link(shop, dialled: dialled)
         #expect(harness.wait(0.2).closed == (dialled ? [far] : []))
-        // The gateway announces that it reaches the shop, which makes the incoming link redundant.
+        // The gateway announces that it reaches the site, which makes the incoming link redundant.
         let vouch = Vouch(
             key: gateway.nodeKey, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1),

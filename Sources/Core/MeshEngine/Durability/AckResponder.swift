@@ -6,8 +6,9 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Acknowledges to peers what is durable on this server's disk. As a gateway it also relays its
-/// neighbours' requests to the centre, and the centre's acknowledgements back.
+/// Answers peers whose writes wait for a replica: once the commit is on this server's disk, it
+/// sends a signed acknowledgement. If this server is the gateway (its site's link to the centre),
+/// it also relays its neighbours' requests to the centre, and the acknowledgements back.
 ///
 /// A draining server is about to leave the mesh. It acknowledges nothing, because records that
 /// arrive now may not be handed over to another server.
@@ -15,7 +16,7 @@ struct AckResponder {
     private static let runsMax: Int = 1024
 
     private let identity: Membership.Identity
-    /// Each log's latest *run* (a range stored without gaps). It answers most requests from memory.
+    /// Each log's latest range that was stored without gaps. It answers most requests from memory.
     private var runs: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: runsMax)
     private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
     private var relayed: PendingAckRequests<LinkID> = PendingAckRequests()
@@ -43,6 +44,7 @@ struct AckResponder {
             link.node == log.author.node || membership.member(log.author.node)?.site == link.site,
             links.own.allows(.read, log.scope), link.peer.replicates(log.scope)
         else { return out.count(.wantRefused) }
+        // A request asks either for its receiver's own acknowledgement or for the centre's.
         guard request.target == .receiver || links.own.ticket.isCentral else {
             return relay(request, from: link.id, links: links, &out)
         }
@@ -55,7 +57,7 @@ struct AckResponder {
                 if !isDraining { acknowledge(run, of: log, &out) }
                 return
             }
-            // The commit is still on its way to the disk, and `stored` will answer. A repeat goes
+            // The commit is still on its way to the disk, and `didStore` will answer. A repeat goes
             // to the store, because a transaction that timed out may have committed after all.
             if run.through < request.through, !isRepeat { return }
         }
@@ -95,7 +97,7 @@ struct AckResponder {
             return header.first <= next && (isFromAuthor || commit.records.count == header.count)
         }
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
-            // The cached run cannot be extended. The particular commit that a request awaits may
+            // The cached range cannot be extended. The particular commit that a request awaits may
             // still be complete, so ask the store for it.
             if runs[log].take() != nil, let open = requests.first(for: log) {
                 findCommit(open.through, of: log, for: open.requester, &out)
@@ -111,7 +113,7 @@ struct AckResponder {
         if !isDraining { acknowledge(run, of: log, &out) }
     }
 
-    /// Answers the open requests that a durable run satisfies.
+    /// Answers the open requests that a durable range satisfies.
     mutating func acknowledge(_ run: StoredRange, of log: LogName, _ out: inout Output) {
         guard !requests.isEmpty else { return }
         let requesters: [LinkID] = requests.take(log, through: run.through)

@@ -10,8 +10,8 @@ internal import MeshTrust
 ///
 /// It sends an `AckRequest`, to which the peer's `AckResponder` responds with a signed
 /// `ReplicaAck`. `AckTracker` decides when a write has reached its durability level. Within a site,
-/// only as many replicas as necessary are asked at first. A *hedge* is the delayed request to the
-/// others. In the names of metrics, a "holding" is an acknowledgement.
+/// only as many replicas as necessary are asked at first. If they are slow, the others get the
+/// request too (a *hedge*).
 struct Acknowledger {
     /// Only a deadline this close gets a timer. For a later one, the engine's tick comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
@@ -122,6 +122,7 @@ struct Acknowledger {
             case .requestAck(let log, let through, let level):
                 request(log, through: through, level: level, links: links, hedgingAt: now, &out)
             case .readLogEnd(let log):
+                // No peer has asked (nil), and sequence number 0 selects the log's last commit.
                 if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
             case .complete(let number, let status):
                 out.count(status.isMet ? .ackMet : .ackLate)
@@ -157,6 +158,6 @@ extension ReplicaAck {
     func verify(in mesh: MeshID, _ out: inout Output) throws(PeerFault) {
         if isAuthentic(in: mesh) { return }
         out.count(.holdingForged)
-        throw .forgery(.holdings)
+        throw .forgery(.holdings)  // The log's word for acknowledgements.
     }
 }

@@ -27,7 +27,8 @@ struct DeliveryLedger {
     }
 
     private static let logsMax = 65_536
-    /// With more runs in a log, neighbouring runs are merged, which can only overstate an age.
+    /// With more segments in a log, neighbouring segments are merged, which can only overstate an
+    /// age.
     private static let runsMax = 64
     private static let resolution = Duration.seconds(1)
 

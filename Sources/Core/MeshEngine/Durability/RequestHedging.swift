@@ -22,7 +22,7 @@ struct RequestHedging {
     /// One in this many requests goes to all neighbours, so that a quicker neighbour is noticed.
     static let raceInterval: Int = 32
 
-    /// The servers that held the last write when it had enough copies in the site.
+    /// The servers that had stored the last write when it had enough copies in the site.
     var quickest: [NodeID] = []
     private var hedges: [Hedge] = []
     private var requestCount: Int = 0

@@ -22,8 +22,8 @@ package enum CentreReach: Hashable, Sendable {
         }
     }
 
-    /// Whether an unreachable seed address is a fault. That is so if no route to the centre exists,
-    /// unless this server is the only central server and has links.
+    /// Whether to report an unreachable seed (bootstrap) address. It matters only while no route to
+    /// the centre exists, and not to a sole central server that has links.
     package func needsSeed(isCentral: Bool, isLinked: Bool) -> Bool {
         !hasPath && !(self == .unknown && isCentral && isLinked)
     }
@@ -44,10 +44,10 @@ extension CentreReach {
         func responds(_ member: Member) -> Bool {
             member.state == .alive && !member.isDoubtful && !overdue.contains(member.node)
         }
-        // A voucher is a server that has gossiped that it reaches the centre. That statement
-        // outlives the link that brought it, and another site's server carries none of this site's
-        // records. So a voucher counts only if it is a neighbour with a working WAN path, and is
-        // linked with this server or still passes on the centre's reports.
+        // Of the servers that claim to reach `centre`, returns those that can carry our records.
+        // Only a server of this site with a working WAN path does that. A claim is remembered after
+        // our link to its sender has ended, so we also need current proof: a link to that server,
+        // or fresh health reports of the centre and a link within the site.
         func relays(to centre: Member) -> [Member] {
             let isHeard: Bool =
                 reports.all[centre.node]?.isFresh(now: now) == true

@@ -35,11 +35,11 @@ package struct ObservedServer: Sendable {
 
     /// - Parameters:
     ///   - syncState: the results of anti-entropy with the server; nil if it was never linked.
-    ///   - peer: its link; nil if it has none.
+    ///   - peer: the status of our link to the server; nil if there is none.
     ///   - isRevoked: overrides `member`, which is nil for a revoked server that was never
     ///     admitted.
     ///   - overdue: the linked nodes that leave a ping unanswered.
-    ///   - undelivered: for a central server, this site's records that it has not confirmed.
+    ///   - unconfirmed: for a central server, this site's records that it has not confirmed.
     package init(
         name: String, site: String, _ member: Member?, _ syncState: PeerSyncState?,
         peer: PeerStatus?,
@@ -62,8 +62,8 @@ package struct ObservedServer: Sendable {
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
         let isStuck = healthCodes.contains { $0 == .behind || $0.stopsWrites }
-        // A central server's report does not count the records of single sites. That server lacks
-        // at least the records of this site that are stuck waiting for its confirmation.
+        // A central server's report omits the scopes of individual edge sites, so it understates
+        // the lag. That server lacks at least our records that are stuck awaiting its confirmation.
         let isWaiting: Bool =
             state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
         let minimum: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
@@ -73,9 +73,10 @@ package struct ObservedServer: Sendable {
         if peer != nil, isStuck || (isFresh && syncState?.behind == nil),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
-            // Prefer its report: it may have refused what we sent, or our own count is incomplete.
+            // Linked, but it may have refused what we sent, or we have no count: trust its report.
             lag = withUndelivered(reported)
         } else if let peer {
+            // Linked: what anti-entropy found missing, plus what may not have arrived yet.
             let pending: UInt64 = max(
                 peer.recordsInFlight, state == .alive ? 0 : peer.recordsUnanswered)
             lag = syncState?.behind.map {
@@ -88,6 +89,7 @@ package struct ObservedServer: Sendable {
         } else if let syncState, let count = syncState.behind,
             !syncState.hasEnded(before: entry?.issuedAt)
         {
+            // Not reachable, and it has sent no report since our link ended: use our own count.
             lag = RecordLag(count: count, age: .zero)
         } else {
             // Its last report also covers what it received through other servers.
@@ -97,7 +99,8 @@ package struct ObservedServer: Sendable {
         }
     }
 
-    /// Its site's records that have not reached the centre; nil if that is not known.
+    /// The records of the observed server's site that have not reached the centre; nil if that is
+    /// not known.
     ///
     /// If an unreachable server last reported zero, this is nil: it may have accepted writes since.
     package var unsent: PendingRecords? {

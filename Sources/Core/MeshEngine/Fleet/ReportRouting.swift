@@ -3,16 +3,18 @@
 internal import MeshCore
 internal import MeshMembership
 
-/// Decides which peers are sent the reports of other servers.
+/// Decides which peers are sent the health reports of other servers.
 ///
-/// The centre may be sharded into partitions. A site needs only its own partition's reports, and
-/// partitions exchange theirs directly. Any other path for a central server's report is a *relay*.
+/// The centre may be split into shards, each serving some sites. A site needs only its own shard's
+/// reports, and shards normally exchange theirs directly. Any other forwarding of a central
+/// server's report is a *relay*: for example, shard A passing shard B's report to one of A's sites.
+///
 /// A site gets relayed reports unless all its servers decline them, which older releases never do.
 struct ReportRouting {
     /// The members whose latest report does not decline the relay, by site.
     private var requesters: [String: Set<NodeID>] = [:]
 
-    /// Whether this server gets every report that it assesses without a relay.
+    /// Whether all the reports that this server needs reach it without a relay.
     static func canDeclineRelay(_ membership: Membership) -> Bool {
         guard membership.isPartitioned else { return false }
         let own: Membership.Identity = membership.identity
@@ -20,8 +22,8 @@ struct ReportRouting {
         return membership.byNode.values.allSatisfy { member in
             guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
             let sources: [String] = member.vouchers.compactMap(membership.site(of:))
-            // `sources` are the sites of the peers that report this member as reachable. If all are
-            // our own site, the neighbour with the WAN link asks for the relay if it is needed.
+            // The member's reports arrive directly if a server of its own site connects us to it.
+            // If only our neighbours do, the one with the WAN link asks for a relay when necessary.
             return sources.contains(member.site) || sources.allSatisfy { $0 == own.site }
         }
     }
@@ -52,7 +54,7 @@ struct ReportRouting {
         guard membership.isPartitioned, !link.isSameSite, let member = membership.member(author),
             member.isCentral, member.site != membership.identity.site, member.site != link.site
         else { return false }
-        // `mayKnow` is true exactly if the author's partition serves the peer's site.
+        // A central server may know of an edge server exactly if its shard serves that site.
         return link.isCentral || !membership.mayKnow(author, about: link.node)
     }
 }

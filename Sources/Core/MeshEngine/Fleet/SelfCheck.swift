@@ -11,7 +11,8 @@ internal import MeshTrust
 struct SelfCheck {
     /// A disk is low when less than one part in this many is free.
     private static let lowDiskDivisor: UInt64 = 20
-    /// How long a beacon from a clone of this server shows that the clone runs. Beacons get lost.
+    /// A clone is another process with this server's key. Its beacons may get lost, so it counts as
+    /// running for this long after the last sighting.
     private static let duplicateMemory: Duration = .seconds(60)
 
     var host: HostState = HostState() {
@@ -23,12 +24,13 @@ struct SelfCheck {
     private var isBackupOverdue: Bool?
     private var isExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
+    /// The detailed results of the health assessment. Health codes, in contrast, are bare flags.
     private var issues: [ReportedIssue] = []
     /// The first report waits for `issues`, so that a restart does not briefly clear them.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false
-    /// Whether a central server reported more records than this one held at the last count.
+    /// Whether a central server reported more records than this one had at the last count.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
@@ -122,11 +124,12 @@ struct SelfCheck {
         content.issues = issues
 
         var codes: [ServerReport.HealthCode] = hostCodes(clock: clock, now: now)
-        if hasDuplicate(now: now) { codes.append(.copied) }
+        if hasDuplicate(now: now) { codes.append(.copied) }  // The wire name for a clone.
         if content.unsent?.isStalled == true { codes.append(.unsent) }
         if missing.values.contains(where: \.isStalled) { codes.append(.behind) }
         if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
-        // A server that relies on its gateway would not notice a seed answering again.
+        // Only the site's gateway reports a dead seed (bootstrap) address. The other servers stop
+        // dialling the centre, so they would never notice the address working again.
         if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
             centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
@@ -135,7 +138,7 @@ struct SelfCheck {
         }
         content.healthCodes = codes.sorted()
 
-        // Other sites' scopes are left out: each site reports its own.
+        // Omit other sites' scopes, which those sites report, and groups that this site has left.
         let known: [Scope: UInt64] = store?.counts.records ?? [:]
         let listed = known.keys.sorted().filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }

@@ -2,13 +2,14 @@
 
 internal import MeshCore
 
-/// Decides whether a server may rely on its gateway, from evidence that data flows through it.
+/// Detects a gateway (the server that carries a site's WAN traffic) that is alive but does not pass
+/// data on. The article `MembershipProtocol` has the rules.
 ///
-/// The gateway is the neighbour that carries the site's WAN traffic. If a `Demand` (data that this
-/// server awaits) stalls, the server dials the centre itself as a *trial*. If the data then moves,
-/// the gateway is bypassed until it recovers. Otherwise the extra link is closed. A stall on the
-/// server's own link starts a *search*, which dials other central servers. The article
-/// `MembershipProtocol` has the rules.
+/// Suppose that the centre's confirmation of a write is overdue. Either the gateway or the centre
+/// may be at fault, so this server dials the centre itself, as a *trial*. If the confirmation then
+/// arrives, the gateway is bypassed until it recovers. Otherwise the extra link is closed.
+///
+/// If this server is the gateway itself, a stall starts a *search*: it dials other central servers.
 struct GatewayMonitor {
     struct Observation {
         /// The neighbour that this server relies on; nil if it relies on none.
@@ -40,7 +41,7 @@ struct GatewayMonitor {
     private struct Trial {
         let gateway: NodeID
         var demands: Set<Demand>
-        /// The demands that have made progress since the last step.
+        /// The items that have made progress since the last step.
         var advanced: Set<Demand> = []
         var hasUplink: Bool = false
     }
@@ -49,7 +50,8 @@ struct GatewayMonitor {
     /// A longer gap between steps means that this process did not run, which is not the gateway's
     /// fault.
     private static let gapMax: Duration = .seconds(5)
-    /// Multiplies the timeouts of a server that has no direct link for the gateway's notices.
+    /// Multiplies the timeouts of a server without a direct link to the gateway. Such a server
+    /// misses the gateway's signals that the WAN link is merely busy.
     private static let indirectFactor: Int = 6
     /// A search lasts this long, so that other central servers have time to notice the fault.
     private static let searchPeriod: Duration = .seconds(90)
@@ -63,10 +65,8 @@ struct GatewayMonitor {
     /// The neighbours that are bypassed, and since when.
     private(set) var bypassed: [NodeID: Instant] = [:]
 
-    /// Whether this server needs its own link, regardless of the election.
     var isInTrial: Bool { trial != nil }
 
-    /// Whether this server also dials the central servers that it has no link to.
     var isSearching: Bool { searchEnd != nil }
 
     var isActive: Bool { trial != nil || !bypassed.isEmpty }
@@ -106,8 +106,8 @@ struct GatewayMonitor {
         if let trial, isCancelled(trial.gateway) { self.trial = nil }
     }
 
-    /// Starts or ends a search. A demand counts as stalled even on a busy link, since a faulty
-    /// centre may fetch the same records repeatedly. After a failed search, its demands are ignored
+    /// Starts or ends a search. An item counts as stalled even on a busy link, since a faulty
+    /// centre may fetch the same records repeatedly. After a failed search, its items are ignored
     /// (muted) for a while, so that the server does not dial continuously.
     private mutating func search(isPossible: Bool, now: Instant) {
         let stalled: Set<Demand> =
@@ -126,13 +126,15 @@ struct GatewayMonitor {
         next.advanced = []
         if hasUplink, !current.hasUplink { detector.restart(now: now) }
         next.hasUplink = hasUplink
-        // `.route` demands only a working path to the centre, so having an uplink already meets it.
+        // If our own link has unblocked anything, the gateway was at fault. For `.workingRoute`,
+        // having that link is enough.
         if hasUplink, let demand = met.union(current.demands.intersection([.route])).min() {
             trial = nil
             bypassed[current.gateway] = now
             holdDowns[current.gateway, default: HoldDown()].failed(now: now)
             return [.bypassed(current.gateway, demand)]
         }
+        // Drop the items that moved without our link, and those that stall in spite of it.
         next.demands.subtract(met)
         if hasUplink {
             for demand in next.demands.intersection(detector.stalled(now: now)) {

@@ -10,20 +10,21 @@ internal import MeshTrust
 /// is the server that carries the site's WAN traffic.
 ///
 /// `Membership` elects the gateway. This type feeds the election with the state of this server's
-/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. In a
-/// *trial*, this server dials the centre itself to see whether the stalled data then moves.
+/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. The
+/// monitor finds that out in a *trial*: this server dials the centre itself, and sees whether the
+/// data then moves.
 struct GatewayRole {
-    /// Younger records count as in transit. A gateway with a longer round trip is unresponsive.
+    /// The normal time for a write to be confirmed; only after it does the stall timer start. A
+    /// gateway with a longer round trip counts as unresponsive.
     private static let transitTime: Duration = .seconds(2)
     private static let noticeInterval: Duration = .seconds(2)
 
     private var uplink: Uplink = Uplink()
     private var monitor: GatewayMonitor = GatewayMonitor()
-    /// The bytes that have arrived of each release that is being downloaded.
+    /// The bytes that have arrived of each release (published set of files) being downloaded.
     private var releases: [Digest: UInt64] = [:]
     private var lastNotice: Instant?
 
-    /// Whether this server also dials the central servers that it has no link to.
     var isSearching: Bool { monitor.isSearching }
 
     func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
@@ -33,6 +34,7 @@ struct GatewayRole {
         links: LinkTable, keepAlive: KeepAlive, membership: Membership, plan: DialPlan, now: Instant
     ) -> Bool {
         guard membership.hasOtherGateway, !monitor.isInTrial else { return false }
+        // Do not give up a working uplink for a gateway that does not respond.
         if Self.hasUplink(links, membership, plan: plan),
             !Self.isResponsive(
                 membership.gateway, links, keepAlive: keepAlive, membership: membership, now: now)
@@ -45,8 +47,8 @@ struct GatewayRole {
     /// Closes the links to other sites of a server that relies on its gateway.
     ///
     /// A central server keeps an incoming link from a site that its gateway does not reach, because
-    /// a load balancer may send that site to this server every time. A sharded (partitioned) centre
-    /// needs no such exception, because its servers have addresses of their own.
+    /// a load balancer may send that site to this server every time. A sharded centre needs no such
+    /// exception, because its servers have addresses of their own.
     static func closeWANLinks(
         _ links: LinkTable, membership: Membership, isDiskFailing: Bool, _ out: inout Output
     ) {
@@ -96,8 +98,8 @@ struct GatewayRole {
         releases = current
     }
 
-    /// Records that a backlog is moving to or from the centre, and tells the neighbours with an
-    /// empty confirmation, so that they do not mistake the delay for a stall.
+    /// Tells the neighbours that a backlog is moving to or from the centre, so that they do not
+    /// mistake the delay for a stall. The signal is a `delivered` message that lists no logs.
     mutating func uplinkSaturated(links: LinkTable, now: Instant, _ out: inout Output) {
         monitor.saturated(now: now)
         if let lastNotice, now.since(lastNotice) < Self.noticeInterval { return }
@@ -216,8 +218,9 @@ struct GatewayRole {
 
     // MARK: This server's uplink
 
-    /// Whether this server has a link that carries its site's records. If a central server is
-    /// known, or may be behind a seed, only a link to the centre counts.
+    /// Whether this server has a link that carries its site's records. That must be a link to the
+    /// centre, unless this server is central or no known address can lead to a central server. In
+    /// those cases, any link to another site counts.
     private static func hasUplink(
         _ links: LinkTable, _ membership: Membership, plan: DialPlan
     ) -> Bool {
@@ -229,6 +232,7 @@ struct GatewayRole {
             }
     }
 
+    /// Whether some known address leads to another site, or may do so.
     private static func hasUplinkAddress(
         home: String, _ membership: Membership, plan: DialPlan
     ) -> Bool {

@@ -2,9 +2,9 @@
 
 internal import MeshCore
 
-/// Finds the demands (data that this server awaits from the WAN) that have stopped progressing.
+/// Keeps a timer for each item that this server awaits from the WAN, to find those that stall.
 struct StallDetector {
-    /// The longest time by which a busy WAN link extends a demand's timeout. It is enough to carry
+    /// The longest time by which a busy WAN link extends an item's timeout. It is enough to carry
     /// two messages of the largest size at 64 kbit/s.
     private static let saturationMax: Duration = .seconds(300)
     private static let shortestMute: Duration = .seconds(300)
@@ -18,7 +18,7 @@ struct StallDetector {
     private var waits: [Demand: Wait] = [:]
     private var lastSaturated: Instant?
 
-    /// Replaces the open demands. Those that were open already keep their timers.
+    /// Replaces the awaited items. Those that were already awaited keep their timers.
     mutating func observe(_ demands: Set<Demand>, now: Instant) {
         waits = waits.filter { demands.contains($0.key) }
         for demand in demands where waits[demand] == nil { waits[demand] = Wait(lastProgress: now) }
@@ -39,12 +39,12 @@ struct StallDetector {
     /// The WAN link is moving a backlog of records, so a second link would only compete with it.
     mutating func saturated(now: Instant) { lastSaturated = now }
 
-    /// Gives every demand its full timeout again.
+    /// Gives every item its full timeout again.
     mutating func restart(now: Instant) {
         for demand in waits.keys { progressed(demand, now: now) }
     }
 
-    /// Ignores a demand for a period that doubles each time, as long as the demand stays open.
+    /// Ignores an item for a period that doubles each time, as long as the item is still awaited.
     mutating func mute(_ demand: Demand, now: Instant) {
         let last: Duration? = waits[demand]?.mute?.period
         let period: Duration = last.map { min($0 * 2, Self.longestMute) } ?? Self.shortestMute
@@ -53,7 +53,7 @@ struct StallDetector {
 
     /// - Parameters:
     ///   - factor: multiplies every timeout.
-    ///   - excusingSaturation: whether a busy WAN link extends the timeouts.
+    ///   - excusingBusyWAN: whether a busy WAN link extends the timeouts.
     func stalled(factor: Int = 1, excusingSaturation: Bool = true, now: Instant) -> Set<Demand> {
         let stalled = waits.filter { demand, wait in
             guard wait.mute.map({ $0.until <= now }) ?? true else { return false }

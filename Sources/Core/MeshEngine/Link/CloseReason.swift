@@ -14,7 +14,6 @@ package enum CloseReason: Hashable, Sendable {
     /// A peer of this site leaves a ping unanswered, although the connection is still open here.
     case halfOpen
     case goodbye
-    /// The failure detector has declared the peer dead.
     case away
     case duplicate
     case tooMany

@@ -41,7 +41,7 @@ struct Dialler {
         (self.limits, self.tuning) = (limits, tuning)
     }
 
-    /// Dials the overlay neighbours that are due, and one server of each other site.
+    /// Dials the due addresses of the peers needed in this site, and one server of each other site.
     mutating func dial(
         _ wan: WANPolicy, links: LinkTable, membership: Membership, isRevoked: (NodeID) -> Bool,
         now: Instant, _ out: inout Output
@@ -88,7 +88,8 @@ struct Dialler {
         }
     }
 
-    /// In a large site, closes one link that the overlay does not need, if the peer's ID is higher.
+    /// In a large site, each server links only with its neighbours on a few hash rings (the
+    /// overlay). This closes one link outside the overlay. Only the end with the lower ID does so.
     func closeSurplusLink(
         links: LinkTable, membership: Membership, isBusy: (LinkID) -> Bool, now: Instant,
         _ out: inout Output
@@ -147,7 +148,7 @@ struct Dialler {
         confirmSeed(address, links: links, membership: membership, now: now, &out)
     }
 
-    /// Backs off from an address whose server may not be linked.
+    /// Backs off from an address after a rejection, for example because its server is revoked.
     mutating func rejected(_ node: NodeID, origin: LinkOrigin, now: Instant) {
         let reason: String =
             own.isApproved
@@ -155,7 +156,7 @@ struct Dialler {
         backOff(from: node, origin: origin, reason: reason, now: now)
     }
 
-    /// Backs off from an address whose server belongs to another partition.
+    /// Backs off from an address whose server belongs to another shard of the centre.
     mutating func referred(by node: NodeID, origin: LinkOrigin, now: Instant) {
         let reason = "the server at this address does not serve this site, and referred it on"
         backOff(from: node, origin: origin, reason: reason, now: now)
@@ -227,7 +228,7 @@ struct Dialler {
 
     mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
         guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }
-        plan.add(node, at: address, source: .told, now: now)
+        plan.add(node, at: address, source: .told, now: now)  // Learnt by gossip.
     }
 
     mutating func receive(
@@ -239,6 +240,8 @@ struct Dialler {
             addresses, of: node, on: link, links: links, membership: membership, &out)
         {
             gossiped(node, at: address, now: now, &out)
+            // DHCP may move an address between servers of this site. An address that is known to
+            // belong to another site's server is not reassigned.
             let holder: NodeID? = plan.known.first { $0.address == address }?.node
             guard holder.flatMap(membership.site) ?? own.ticket.site == own.ticket.site else {
                 continue

@@ -153,7 +153,7 @@ struct LinkTable {
         }
     }
 
-    /// Merges fleet changes, and updates this server's groups. Call `regroup` next.
+    /// Merges fleet changes, and updates this server's groups. Call `updateGroups` next.
     ///
     /// - Returns: the previous state, or nil if no change was new.
     mutating func merge(_ changes: FleetState) -> FleetState? {

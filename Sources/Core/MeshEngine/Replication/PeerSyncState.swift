@@ -6,23 +6,23 @@ internal import MeshReplication
 package import MeshTrust
 
 /// How many records a peer lacks, as found by anti-entropy and updated between rounds. A *round* is
-/// one comparison of two servers' logs, and consists of several exchanges (*turns*).
+/// one comparison of two servers' logs, and consists of several messages.
 package struct PeerSyncState: Sendable, Equatable {
     package internal(set) var certificate: Certificate
     package private(set) var lastInSync: Instant?
     /// The records that the last round found missing and that have not been sent since; nil if
     /// there is no count yet.
     package private(set) var missing: UInt64?
-    /// The records for the peer that arrived here while it had no link. `counted(by:)` sets this.
+    /// The records for the peer that arrived here while it had no link, as of `updatingBacklog`.
     package private(set) var missedUnlinked: UInt64 = 0
     /// This server's record totals when the peer's last link ended; nil while the peer is linked.
     private var snapshot: ScopeTotals.Snapshot?
-    /// The records that the peer missed in earlier disconnections, until a round counts them.
+    /// The backlog from earlier disconnections, until a round includes it in `missing`.
     private var missedEarlier: UInt64 = 0
     private var endedAt: Instant?
-    /// Whether a turn of the current round has replaced the count of earlier rounds.
+    /// Whether a message of the current round has replaced the count of earlier rounds.
     private var isRoundCounted: Bool = false
-    /// Whether later turns of the round may add to the count.
+    /// Whether later messages of the round may add to the count.
     var isPartial: Bool = false
     /// The version of the peer's program.
     package internal(set) var version: String
@@ -41,12 +41,13 @@ package struct PeerSyncState: Sendable, Equatable {
 
     mutating func beginRound() { isRoundCounted = false }
 
-    /// Adds what one turn has found missing. The turns of a round compare different logs.
+    /// Adds what one message has found missing. The messages of a round compare different logs.
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
         let isLast: Bool = !outcome.asksForFrontiers
         guard outcome.theyLack > 0 || isLast else { return }
-        // Finding nothing missing proves little if the round covers only some scopes (`windows` is
-        // above 1), or if the peer has left out logs whose replication it has paused.
+        // A responder's replies omit the logs that it cannot store at present. An initiator that
+        // finds nothing missing therefore believes that only if nothing was missing before. A round
+        // over only a subset of the scopes gives no total at all.
         let isKnown: Bool =
             outcome.theyLack > 0 || role == .responder || (missing == 0 && missedEarlier == 0)
         if !isRoundCounted { missing = isKnown && outcome.windows == 1 ? 0 : nil }
@@ -81,7 +82,6 @@ package struct PeerSyncState: Sendable, Equatable {
         return endedAt < time
     }
 
-    /// Returns a copy in which `missedUnlinked` is up to date.
     func counted(by totals: ScopeTotals) -> PeerSyncState {
         var updated = self
         let count = snapshot.map { totals.count(since: $0, for: certificate) } ?? 0

@@ -12,20 +12,21 @@ internal import MeshTrust
 /// 1. `committed` hands it to `Broadcast`, which picks the links.
 /// 2. `CommitSender` sends it on each of them that has flow-control credit.
 /// 3. The neighbour's `CommitReceiver` passes it to the store with the effect `ingest`.
-/// 4. `settle` takes the store's result, returns the credit, and broadcasts what was new.
+/// 4. `finishIngest` takes the store's result, returns the credit, and broadcasts what was new.
 ///
 /// Broadcast never retransmits. What a peer has missed, for instance during a network partition,
 /// `AntiEntropy` finds when the link is back. It yields streams of the missing commits, which
-/// `pump` reads from the store and sends by steps 2 to 4.
+/// `sendMore` reads from the store and sends by steps 2 to 4.
 ///
-/// A *fork* is two commits of one author with the same sequence number. The commit that is
-/// discarded is the *loser*, and is sent back to its author, who writes the records again.
+/// A *fork* is two commits of one author with the same sequence number. The losing commit is sent
+/// back to its author, who writes the records again.
 struct Replicator {
     private(set) var broadcast: Broadcast
     private(set) var antiEntropy: AntiEntropy
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
+    /// Finds out from the rounds when this server has caught up enough to decrement counters.
     var evidence: CounterEvidence = CounterEvidence()
     private var storeBackOff: StoreBackOff
     private var losers: ForkLosers
@@ -42,7 +43,6 @@ struct Replicator {
     /// Whether an anti-entropy round or a stream is in progress.
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
-    /// Whether a link has had a round and is idle again.
     func isSettled(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }
 
     // MARK: Links
@@ -185,6 +185,7 @@ struct Replicator {
     ) {
         evidence.received(message, outcome: outcome, on: id)
         if outcome.madeProgress { antiEntropy.receivedNewRecords(on: id) }
+        // An older peer keeps purged records, so every tree comparison would fetch them again.
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
             antiEntropy.pauseDescent(into: message.scope, on: id, now: now)
         }
@@ -208,6 +209,8 @@ struct Replicator {
         isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
         let message: CommitsMessage = request.message
+        // Other commits may wait for records of this author that will never arrive. Signed headers,
+        // or a summary that replaces the author's old logs, let them proceed.
         if let end = outcome.provenTo { resume(after: .headers(message.log, through: end), &out) }
         if message.author.generation.isSummary, outcome.madeProgress || outcome.isFork {
             resume(after: .lineageSummary(message.log), &out)
@@ -245,6 +248,7 @@ struct Replicator {
             if isLargeSite, let link, !antiEntropy.isInRound(id) { broadcast.prune(link, &out) }
         }
         for loser in outcome.losingCommits { forward(loser: loser, from: id, links: links, &out) }
+        // Send back whatever supersedes the peer's records or won a fork against them.
         if let link, !outcome.evidence.isEmpty { stream(outcome.evidence, to: link, &out) }
         return true
     }
@@ -264,7 +268,7 @@ struct Replicator {
         antiEntropy.peerIsActive(id, now: now)
     }
 
-    /// - Parameter turn: the initiator's first turn; nil if this end initiates.
+    /// - Parameter opening: the initiator's first message; nil if this end initiates.
     mutating func beginRound(
         on link: Link, answering turn: SyncTurn?, links: LinkTable, now: Instant,
         _ out: inout Output
@@ -277,7 +281,7 @@ struct Replicator {
             links: links, now: now, &out)
     }
 
-    /// Records what the store found in one turn, and returns whether both ends are proven in sync.
+    /// Records what the store found in one step, and returns whether both ends are proven in sync.
     mutating func evaluate(
         _ result: SyncTurnResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
@@ -293,7 +297,7 @@ struct Replicator {
         return false
     }
 
-    /// Queues the commits that the peer lacks, and takes the round one turn further.
+    /// Queues the commits that the peer lacks, and takes the round one step further.
     mutating func advanceRound(
         _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
         _ out: inout Output
@@ -365,7 +369,7 @@ struct Replicator {
 
     // MARK: Streams
 
-    /// Has the store read the next chunk for a peer, if it has credit. Losing commits go last.
+    /// Has the store read a peer's next page of commits, given credit. Losing commits go last.
     mutating func pump(_ link: Link, _ out: inout Output) {
         guard !losers.isReading(link.id) else { return }
         sender.readNext(for: link, &out)
@@ -463,7 +467,7 @@ extension IngestOutcome {
 }
 
 extension SyncTurnResult {
-    /// Returns nil if the turn failed, or was the initiator's first, which compares nothing.
+    /// Returns nil if the step failed, or was the initiator's first, which compares nothing.
     fileprivate func findings(in session: SyncSession) -> SyncSession.Outcome? {
         guard case .outcome(let outcome) = self, session.role == .responder || session.turns > 0
         else { return nil }

@@ -7,8 +7,9 @@ internal import MeshTrust
 /// Decides when a server may leave the mesh for good: once a peer is proven to hold all its data.
 ///
 /// Only an anti-entropy round that began after the last write is proof, so the host accepts no
-/// writes from before `handOver` until `stay`. A server announces its departure before that round,
-/// and no peer then hands over to it. Otherwise two departing servers could rely on each other.
+/// writes from before `handOver` until `cancelDeparture`. A server announces its departure before
+/// that round, and no peer then hands over to it. Otherwise two departing servers could rely on
+/// each other.
 struct Departure {
     private enum Phase {
         case staying

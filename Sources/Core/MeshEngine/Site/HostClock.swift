@@ -4,19 +4,20 @@ internal import MeshCore
 
 /// This host's wall clock, and its error according to the peers' clocks.
 ///
-/// Alarms and schedules follow `verdict`. The timestamps of records are corrected only by a
-/// majority of at least two peers, so that one wrong centre cannot move them.
+/// The error is estimated in two ways. `verdict`, which `ClockMonitor` updates, trusts the centre's
+/// time most, and is used for health alarms and schedules. `correction` shifts the timestamps of
+/// records. It needs a majority of at least two peers, so that one wrong centre cannot move them.
 struct HostClock {
     /// Clocks that differ by no more than this agree.
     static let tolerance = Duration.seconds(120)
-    /// How long peers get to answer after a start, or after the clock was set.
+    /// How long peers get to answer after a start, or after a jump of the clock.
     static let checkTimeout = Duration.seconds(15)
 
     var verdict = ClockVerdict()
     /// Whether other servers take their time from this one.
     var isTimeSource = false
     private var lastReading: (wall: UInt64, at: Instant)?
-    /// When the clock was first read, or last set.
+    /// When the clock was first read, or last jumped.
     private(set) var steadySince: Instant?
     /// When a peer first reported its clock after that.
     private(set) var witnessedSince: Instant?
@@ -34,8 +35,8 @@ struct HostClock {
         return isSet
     }
 
-    /// A witness is a peer whose clock offset is known. If all of them disconnect before there is a
-    /// verdict, the wait starts again with the next one.
+    /// Records whether any linked peer's clock offset is known. If all such peers disconnect before
+    /// there is a verdict, the wait starts again with the next one.
     mutating func noteWitnesses(areAny: Bool, now: Instant) {
         if areAny {
             witnessedSince = witnessedSince ?? now
@@ -53,7 +54,8 @@ struct HostClock {
         (.zero - tolerance...tolerance).contains(offset)
     }
 
-    /// What to add to the clock for servers that rely on it; nil while that is not known.
+    /// What to add to the time that is sent to peers. For a time source it is nil while it still
+    /// awaits its peers' clocks (`unchecked`), or if none has answered (`unconfirmed`).
     var servedOffset: Duration? {
         guard isTimeSource else { return .zero }
         return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero

@@ -6,7 +6,7 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Deposits this server's storage encryption key with peers, and holds theirs.
+/// Leaves this server's storage encryption key in escrow with peers, and keeps theirs.
 ///
 /// The article `SealedRecords` has the rules. A locked server fetches its key with `KeySearch`.
 struct KeyEscrow {

@@ -7,8 +7,11 @@ internal import MeshTrust
 
 /// Decides who belongs to the mesh and under which name, from certificates and revocations.
 ///
-/// `Membership` detects which of these servers are alive. The article `TrustDocuments` has the
-/// rules.
+/// A node joins with an enrolment *ticket*, which admits one node under one server name. A newer
+/// ticket for that name replaces the node, which is then *retired*. An operator can also revoke a
+/// node or its ticket. The article `TrustDocuments` has the rules.
+///
+/// `Membership` detects which of the members are alive.
 struct Roster {
     private(set) var names: NameHolders = NameHolders()
     /// The encoded revocation of each revoked node, which is sent to that node when it connects.
@@ -65,7 +68,7 @@ struct Roster {
         if !wasKnown, tickets.reusedTickets[peer.node] != nil {
             out.request(.saveCertificate(id, peer.encoded))
         }
-        // The first holder's certificate is the proof.
+        // The first user's certificate is the proof.
         out.send(.certificate(holder.encoded), to: id)
         out.reject(id, peer: peer, .ticketUsed)
         return true
@@ -102,6 +105,7 @@ struct Roster {
         if revocation(of: certificate) == nil, names.isNewer(certificate) {
             membership.forgetRevoked(node)
         }
+        // Sites are hashed to slots, and each shard of the centre serves a range of slots.
         let slots = Member.Slots(
             own: SiteRange.slot(of: ticket.site), served: ticket.servedRange?.slots)
         membership.admit(

@@ -7,6 +7,10 @@ internal import MeshTrust
 /// Shares a link between two sites among control messages, the records of each scope, and content,
 /// so that a bulk transfer cannot hold up urgent messages.
 ///
+/// Large messages are cut into fragments, which are interleaved. `SendWindow` limits the bulk bytes
+/// in flight at three levels: a limit of their own for the chunks of files, the window itself, and
+/// a small reserve beyond the window for scopes with just one small message.
+///
 /// It sits between the application and `LinkMachine`: the caller encrypts what `next` returns, and
 /// passes each decrypted message to `receive`. The article `LinkProtocol` is the specification.
 package struct Multiplexer {
@@ -34,7 +38,7 @@ package struct Multiplexer {
     /// Whether the send window would admit more of what is queued.
     package var isReady: Bool { queue.byteCount > 0 && window.isOpen }
 
-    /// The received blocks of incomplete messages. Pass them to `resume` on the peer's next link.
+    /// The parts (blocks) received of incomplete messages. Pass them to `resume` on the next link.
     package var blocksToRetain: [RetainedBlock] { reassembler.blocksToRetain }
 
     /// Tells the peer which blocks arrived on an earlier link, so that it need not resend them.

@@ -2,9 +2,12 @@
 
 /// Orders a link's outgoing messages, with one queue for each `TrafficClass`.
 ///
-/// Control messages go first. Bulk classes follow by rank, and round-robin within a rank: 0 is the
-/// records of built-in scopes, 1 other records, and 2 published content. A scope also has rank 2
-/// while its next message carries a chunk of a file.
+/// Control messages go first, and then the `ordered` class (anti-entropy and some pings). Bulk
+/// classes follow by rank, and round-robin within a rank:
+/// - 0: the records of built-in scopes.
+/// - 1: other records.
+/// - 2: `content` (downloads of published releases), and any scope whose next record carries a
+///   chunk of a client's file.
 struct SendQueue {
     private struct Entry {
         let serial: Int
@@ -12,7 +15,7 @@ struct SendQueue {
         var rank: Int = 0
     }
 
-    /// Other messages overtake a file chunk at most this often in a row, as it delays anti-entropy.
+    /// A file chunk is overtaken at most this often in a row, as barriers have to wait for it.
     private static let yieldsMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
@@ -31,7 +34,8 @@ struct SendQueue {
         queues[kind, default: []].append(Entry(serial: serial, bytes: message, rank: rank))
     }
 
-    /// Removes the next message that does not have to wait for the send window.
+    /// Removes the next message that does not have to wait for the send window. A *barrier*, such
+    /// as the end of an anti-entropy round, still waits for all records queued before it.
     mutating func takeControl() -> [UInt8]? {
         if let message = removeFirst(of: .control) { return message }
         guard let next = queues[.ordered]?.first else { return nil }

@@ -54,7 +54,7 @@ struct DeferredGossip: Sendable {
         }
     }
 
-    /// Keeps the newest vouch for each pair of voucher and subject.
+    /// Keeps the newest vouch for each pair of signer and subject.
     ///
     /// - Returns: false if the oldest entry was evicted.
     mutating func add(_ vouch: Vouch, from sender: NodeID) -> Bool {

@@ -4,12 +4,13 @@ package import MeshCore
 
 /// A record's causal context: the version vector of the versions of its key that it supersedes.
 ///
-/// Each entry is a *dot*: an author (a node and one of its writer generations) and a sequence
-/// number. It covers the author's log up to that number, and the node's earlier logs that the
-/// generation declared as seen (see `NodeGenerations`). The writer's own history is implied.
+/// Each entry is a *dot*: an author and a sequence number. An author is a node in one *generation*;
+/// a node starts a new generation, with new logs, when it cannot safely continue its old ones. The
+/// entry (A2, 7) covers records 1 to 7 of node A's second generation. It also covers as much of A1
+/// as A2 declared to have seen (see `NodeGenerations`). The writer's own history is implied.
 ///
-/// For other nodes, every generation in a replaced version's dot or context gets an entry, even if
-/// another entry covers it, because a revocation could invalidate that other entry.
+/// If a replaced version mentions A1, another node's write still keeps an entry for A1 beside that
+/// for A2. A revocation could invalidate A2's entry, and with it the coverage of A1.
 package struct Context: Hashable, Sendable {
     package static let entriesMax = 4096
 

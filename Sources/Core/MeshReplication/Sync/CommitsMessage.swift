@@ -4,11 +4,11 @@ package import MeshCore
 
 /// Commits of one author's log, sent to a peer.
 ///
-/// A *run* contains every record in `(after, through]` that is live at the sender. It advances the
-/// receiver's frontier, the sequence number up to which it knows the log, from `after` to
-/// `through`. `through` must be the end of a signed commit in the message, so no peer can push a
-/// frontier past what the author wrote. A *fill* has `through == after` and only supplies
-/// individual commits.
+/// Normally the message contains every record in `(after, through]` that is live at the sender. It
+/// advances the receiver's frontier, the sequence number up to which it knows the log, from `after`
+/// to `through`. `through` must be the end of a signed commit in the message, so no peer can push a
+/// frontier past what the author wrote. A message with `through == after` advances nothing, and
+/// only supplies individual commits.
 package struct CommitsMessage: Hashable, Sendable {
     package let scope: Scope
     package let author: Author
@@ -35,7 +35,7 @@ package struct CommitsMessage: Hashable, Sendable {
 
     /// The number of records that count towards a peer's lag, which excludes built-in scopes.
     ///
-    /// Lag is a difference of frontiers, so the superseded records that a run omits count too.
+    /// Lag is a difference of frontiers, so the superseded records that a message omits count too.
     package var userRecordCount: UInt64 {
         // Bounded: `min` is at most `through`, so the difference cannot be negative.
         scope.isBuiltIn ? 0 : max(recordCount, through - min(after, through))
@@ -100,7 +100,7 @@ package struct CommitsMessage: Hashable, Sendable {
         guard through == after || (through > after && last.header.last == through) else {
             throw .invalid("end of the run")
         }
-        // A run from 0 needs the first commit, whose header lists the node's earlier generations.
+        // A range from 0 needs the first commit, whose header lists the node's earlier generations.
         guard after > 0 || through == after || first.header.first == 1 else {
             throw .invalid("beginning of the log")
         }

@@ -3,9 +3,11 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// Derives from one anti-entropy message (a turn) which individual scopes are equal at both peers.
+/// Derives from one anti-entropy message which scopes (units of replication) are equal at both
+/// peers. Busy servers seldom agree on all scopes at once, but they do agree on the quiet ones.
 ///
-/// Busy servers seldom agree on all scopes at once, but they do agree on the quiet ones.
+/// The initiator's first message is one hash over all scopes. If that differs, the responder lists
+/// each scope's Merkle root. The initiator's second message then mentions the scopes that differ.
 package struct ScopeAgreement: Sendable {
     private enum Finding {
         case allEqual
@@ -19,12 +21,12 @@ package struct ScopeAgreement: Sendable {
     private let salt: Salt
     package let covers: @Sendable (Scope) -> Bool
 
-    /// Returns nil for a turn that does not compare scopes.
+    /// Returns nil for a message that does not compare scopes.
     ///
     /// - Parameters:
-    ///   - turn: The peer's turn, which `session` has just answered.
-    ///   - numbered: The scopes in the order in which the turn refers to them.
-    ///   - covers: Whether the session is about a scope.
+    ///   - message: The peer's message, which `session` has just answered.
+    ///   - scopesByNumber: The scopes in the order in which the message refers to them.
+    ///   - isCompared: Whether this round compares a scope.
     init?(
         _ turn: SyncTurn, in session: SyncSession, isInSync: Bool, numbered: [Scope],
         covers: @escaping @Sendable (Scope) -> Bool
@@ -47,7 +49,7 @@ package struct ScopeAgreement: Sendable {
         if case .roots = finding { true } else { false }
     }
 
-    /// Whether this server holds what the peer held of a scope; nil if the turn does not show it.
+    /// Whether this server's copy of a scope equals the peer's; nil if the message cannot tell.
     package func isEqual(_ scope: Scope, in index: some RecordIndex) throws -> Bool? {
         guard covers(scope) else { return nil }
         switch finding {
@@ -63,7 +65,8 @@ package struct ScopeAgreement: Sendable {
                 return number != nil && part.scopeNumber == number
             }
             if isMentioned { return false }
-            // An unmentioned scope is equal, unless the turn may have omitted it for lack of room.
+            // An unmentioned scope is equal, unless it was omitted for lack of room. A message of
+            // under half the size limit is taken to have omitted nothing.
             return turn.encoded.count < SyncTuning.turnBytes / 2 ? true : nil
         }
     }

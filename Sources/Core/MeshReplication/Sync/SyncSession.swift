@@ -6,8 +6,9 @@ internal import MeshTrust
 
 /// One anti-entropy round with one peer, as a state machine without I/O.
 ///
-/// The sides exchange messages, called turns, until the initiator has nothing left to ask:
-/// 1. The initiator sends one hash over all shared scopes. If it matches, the round ends.
+/// The sides exchange messages until the initiator has nothing left to ask:
+/// 1. The initiator sends a *summary*: one hash over all shared scopes. If it matches, the round
+///    ends.
 /// 2. They compare each scope's root hash, and then the frontier (last known sequence number) of
 ///    each log in the scopes that differ. The side that is ahead sends the tail.
 /// 3. If frontiers are equal but hashes differ, they descend that log's Merkle tree to the leaves.
@@ -18,15 +19,15 @@ package struct SyncSession: Sendable {
         case initiator, responder
     }
 
-    /// The result of processing one turn.
+    /// The result of processing one message.
     package struct Outcome: Sendable {
         /// The responder always sends this. The initiator ends the round if it is empty.
         package var reply = SyncTurn()
         /// The records to send to the peer.
         package var streams: [StreamRequest] = []
-        /// Whether all shared scopes in this round's window are equal.
+        /// Whether all shared scopes in this round's subset are equal.
         package var isInSync = false
-        /// How many rounds it takes to cover all scopes. See `SyncWindow`.
+        /// How many rounds it takes to cover all scopes. See `ScopeSubset`.
         package var windows = 1
         /// How many user records the peer is behind, judging by frontiers.
         package var theyLack: UInt64 = 0
@@ -34,12 +35,12 @@ package struct SyncSession: Sendable {
         package var weLack: UInt64 = 0
         /// The number of logs that differ but are paused on the side that is behind.
         package var pausedCount = 0
-        /// What the turn shows about single scopes.
+        /// Which individual scopes are equal, if this message shows that.
         package var scopes: ScopeAgreement?
         /// The store adds this if the session has `comparesCounters`.
         package var counters: CounterComparison?
-        /// The ranges of neighbours' logs in which this server lacks superseded counter records. It
-        /// requests them to detect increments that two servers have applied.
+        /// The ranges of neighbours' logs to request again with their superseded counter records.
+        /// Only those reveal that a client's retried increment was applied by two servers.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
         package init() {}
@@ -56,13 +57,14 @@ package struct SyncSession: Sendable {
     }
 
     package let role: Role
-    /// How many turns were taken; bounded by `SyncTuning.turnsMax`.
+    /// Bounded by `SyncTuning.messagesPerRoundMax`.
     package private(set) var turns = 0
 
-    /// If set, no scope of another site is or was shared, so the index need not list those.
+    /// The sites whose scopes the peer may read, so that the index can skip the rest; nil for all.
     package var sites: Set<String>?
     /// Scopes in which only frontiers are compared. Both ends still send the tails of their logs.
     package var withoutDescent: Set<Scope> = []
+    /// Whether the store should also report in which counter scopes this server has caught up.
     package var comparesCounters: Bool = false
 
     let salt: Salt
@@ -71,7 +73,7 @@ package struct SyncSession: Sendable {
     private let paused: [Scope: Set<Author>]
     private let round: Int
     private var window = SyncWindow.all
-    /// A cache that lasts for one turn.
+    /// A cache that lasts for one message.
     private var tries: [Scope: AuthorTrie] = [:]
     private var shared: [Scope] = []
     private var summaryInput: [UInt8] = []
@@ -80,7 +82,7 @@ package struct SyncSession: Sendable {
     private var logsByTag: [UInt64: LogName] = [:]
 
     /// - Parameters:
-    ///   - round: The number of the round on this link, which selects the `SyncWindow`.
+    ///   - round: The number of the round on this link, which selects the `ScopeSubset`.
     ///   - paused: Logs that this server cannot ingest at present, and so does not request.
     ///   - wasShared: Whether both sides may once have held a scope, so that the peer may list it.
     ///   - mayShare: Whether both sides may read a scope. No other scope is compared.
@@ -96,16 +98,16 @@ package struct SyncSession: Sendable {
         (self.mayShare, self.wasShared) = (mayShare, wasShared)
     }
 
-    /// The initiator's first turn.
+    /// The initiator's first message.
     package mutating func begin(_ index: some RecordIndex) throws -> SyncTurn {
         window = SyncWindow(round: round, scopes: try scopes(index).count(where: mayShare))
         summaryInput = encodeRoots(try roots(index))
         return SyncTurn([.summary(salt.tag(summaryInput), window)])
     }
 
-    /// Processes one turn of the peer.
+    /// Processes one message of the peer.
     ///
-    /// - Throws: `SyncViolation` if the turn breaks the protocol, or any error of the index.
+    /// - Throws: `SyncViolation` if the message breaks the protocol, or any error of the index.
     package mutating func receive(
         _ turn: SyncTurn, _ index: some RecordIndex
     ) throws -> Outcome {
@@ -302,6 +304,7 @@ extension SyncSession {
         }
     }
 
+    /// Describes a node of the trie to the peer: its logs if it is a leaf, else its child hashes.
     private mutating func describe(
         _ trie: AuthorTrie, _ path: AuthorTrie.Path, at number: Int
     ) -> SyncPart {
@@ -372,8 +375,8 @@ extension SyncSession {
                 outcome.weLack.addSaturating(frontier - state.frontier)
                 if own.isPaused { outcome.pausedCount += 1 } else { behind.append(own) }
             } else if their?.hash != own.hash, state.author.generation.isSummary {
-                // A summary log has one commit, which lists the node's earlier logs. Two versions
-                // of it can keep other frontiers from agreeing, so it is sent without waiting.
+                // This special log has one commit, which lists the node's earlier logs. Two
+                // versions of it can keep other frontiers from agreeing, so it is sent at once.
                 outcome.streams.append(
                     .commits(scope, state.author, holding: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {

@@ -5,7 +5,7 @@ package enum SyncSpecification {
     /// The size of the hashes in `SyncPart.summary` and `SyncPart.inSync`.
     package static let summaryBytes = 16
     package static let scopesMax = 4096
-    /// The maximum number of authors, subtrees or leaves in one part of a turn.
+    /// The maximum number of authors, subtrees or leaves in one part of a message.
     package static let entriesMax = 1 << 16
     package static let partsMax = 1 << 13
     package static let turnBytesMax = 512 * 1024
@@ -23,12 +23,12 @@ package enum SyncSpecification {
 
 /// Local limits of anti-entropy, which affect only its speed and need not match the peer's.
 package enum SyncTuning {
-    /// The size at which a turn is full. The next round finds the remaining differences.
+    /// The size at which a message is full. The next round finds the remaining differences.
     package static let turnBytes = 256 * 1024
     /// A `CommitsMessage` is sent once it has this many bytes of records.
     package static let commitsBytes = 128 * 1024
-    /// How many streams one turn may start. The next round finds the remaining differences.
+    /// How many streams one message may start. The next round finds the remaining differences.
     package static let streamsMax = 16_384
-    /// A session is abandoned after this many turns.
+    /// A session is abandoned after this many messages.
     package static let turnsMax = 32
 }

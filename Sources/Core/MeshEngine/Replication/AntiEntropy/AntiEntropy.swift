@@ -10,20 +10,20 @@ internal import MeshTrust
 ///
 /// The end that dialled is the initiator, and the other can only request a round. In a round:
 ///
-/// 1. The ends exchange turns, which narrow a summary of all shared scopes down to the logs that
-///    differ. The store computes each turn with `SyncSession`, on the effect `compare`.
+/// 1. The ends exchange hashes, which narrow a summary of all shared scopes down to the logs that
+///    differ. That needs the disk, so the store computes each message (`StoreRequest.computeSync`).
 /// 2. Each end streams the commits that the other lacks, and then sends `syncEnd`.
 /// 3. Once the initiator has stored what it received, it begins another round if this one moved
 ///    anything. Otherwise it waits for the next interval.
 ///
 /// A summary is a hash, so equal summaries prove that both ends are in sync. It covers a limited
-/// number of scopes (a *window*), so with many scopes the proof takes several rounds in a row.
+/// number of scopes, so with many scopes the proof takes several rounds in a row.
 struct AntiEntropy {
     /// What the caller has to do next on a link.
     enum Action: Equatable {
-        /// Call `begin`, if the link is worth a round.
+        /// Call `begin`, unless the link is about to be closed.
         case initiate
-        /// Call `begin` with the initiator's first turn.
+        /// Call `begin` with the initiator's first message.
         case respond(to: SyncTurn)
         /// Call `schedule`.
         case idle
@@ -41,6 +41,7 @@ struct AntiEntropy {
         var responder: SyncResponder?
         var request: RoundRequest = RoundRequest()
         var coverage: Coverage = Coverage()
+        /// The scopes in which the Merkle trees are not compared for now, but only log lengths.
         var descentPauses: DescentPauses = DescentPauses()
         var pushed: PushedRuns = PushedRuns()
         /// Whether the round began before this server started to leave, and may miss its last
@@ -124,11 +125,12 @@ struct AntiEntropy {
         states[link.id]?.initiator?.scheduleNext(tuning, &random, now: now)
     }
 
-    // MARK: Exchanging turns
+    // MARK: Comparing
 
     /// - Parameters:
-    ///   - turn: the initiator's first turn; nil if this end initiates.
+    ///   - message: the initiator's first message; nil if this end initiates.
     ///   - logs: those that cannot be stored at present, and that the peer should not send.
+    ///   - comparesCounters: whether to also find out which counter scopes have caught up.
     mutating func begin(
         on link: Link, answering turn: SyncTurn?, skipping logs: Set<LogName>,
         comparesCounters: Bool, links: LinkTable,
@@ -175,7 +177,7 @@ struct AntiEntropy {
         }
     }
 
-    /// Adds the outcome of a turn to the proof that both ends are in sync, or restarts the proof.
+    /// Adds an outcome to the proof that both ends are in sync, or restarts the proof.
     mutating func evaluate(_ outcome: SyncSession.Outcome, on id: LinkID) -> Finding {
         if states[id]?.isRoundStale == true {
             states[id]?.coverage.restart()
@@ -188,10 +190,10 @@ struct AntiEntropy {
         return .undecided
     }
 
-    /// Sends the turn that the store has computed, or ends the exchange of turns.
+    /// Sends the message that the store has computed, or ends the comparison.
     ///
     /// - Parameters:
-    ///   - isInSync: whether `evaluate` found that.
+    ///   - isInSync: whether `evaluate` returned `.inSync` for this result.
     ///   - isDrained: whether all streams for the peer have been sent.
     mutating func advance(
         _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
@@ -221,7 +223,7 @@ struct AntiEntropy {
         return Self.respond(to: queued, on: link, &out)
     }
 
-    /// This and `follow` are static. A method would hold on to `states` while its argument changes
+    /// This and `perform` are static. A method would hold on to `states` while its argument changes
     /// them, which copies the states of all links for each message.
     private static func respond(
         to arrival: SyncResponder.Arrival?, on link: Link, _ out: inout Output

@@ -14,19 +14,18 @@ struct RoundRequest {
         isOpen && (lastGranted.map { now.since($0) >= pause } ?? true)
     }
 
-    /// Closes the request, because a round begins.
     mutating func grant(now: Instant) {
         isOpen = false
         lastGranted = now
     }
 }
 
-/// Counts the consecutive rounds that found both ends equal. Each round compares one window (a
-/// subset) of the scopes, so the ends are in sync only once all windows were equal in a row.
+/// Counts the consecutive rounds that found both ends equal. Each round compares one subset of the
+/// scopes, so the ends are in sync only once all subsets were equal in a row.
 struct Coverage {
     private var equalCount = 0
 
-    /// Counts an equal window, and returns whether that completes all `windows`.
+    /// Counts a round that found its subset equal, and returns whether that completes all subsets.
     mutating func add(of windows: Int) -> Bool {
         equalCount += 1
         guard equalCount >= windows else { return false }

@@ -5,14 +5,14 @@ internal import MeshReplication
 
 /// The state machine for anti-entropy on a link that this server has dialled.
 ///
-/// In a round, the initiator sends turns (messages with digests) until it knows the differences.
-/// Both ends then send what the other lacks, followed by `syncEnd`. The round ends when the store
-/// has ingested it all. Rounds follow each other at once for as long as they transfer anything.
+/// In a round, the initiator sends messages with digests until it knows the differences. Both ends
+/// then send what the other lacks, followed by `syncEnd`. The round ends when the store has
+/// ingested it all. Rounds follow each other at once for as long as they transfer anything.
 struct SyncInitiator {
     private enum Phase {
         /// The next periodic round begins at `until`.
         case idle(until: Instant)
-        /// The store is computing this end's next turn.
+        /// The store is computing this end's next message.
         case reading
         case awaitingResponse(SyncSession)
         /// The differences are known, and this end is sending what the peer lacks.
@@ -93,10 +93,10 @@ struct SyncInitiator {
         return .response(to: session)
     }
 
-    /// Takes the store's result for a turn.
+    /// Takes the store's result for a message.
     ///
     /// - Parameter areAllEqual: whether all scopes have now been found equal. One round compares
-    ///   only a limited range of the scopes, called a window.
+    ///   only a subset of the scopes.
     mutating func compared(
         _ session: SyncSession, _ outcome: SyncSession.Outcome, areAllEqual: Bool
     ) -> Next {
@@ -106,7 +106,7 @@ struct SyncInitiator {
         if outcome.isInSync {
             rounds = 0
             fruitlessSince = nil
-            // The other windows follow at once.
+            // The other subsets follow at once.
             return areAllEqual ? .idle : endRound(.begin)
         }
         guard !outcome.reply.parts.isEmpty else {
@@ -117,7 +117,7 @@ struct SyncInitiator {
         return .send(outcome.reply)
     }
 
-    /// Call this if the store could not read the digests for a turn.
+    /// Call this if the store could not read the digests for a message.
     mutating func failed() -> Next {
         precondition(isReading, "no turn was being computed")
         return .idle

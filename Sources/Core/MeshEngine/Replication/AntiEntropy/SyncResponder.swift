@@ -2,19 +2,19 @@
 
 internal import MeshReplication
 
-/// The state machine for anti-entropy on a link that the peer has dialled. It responds to each turn
-/// (a message with digests) once and in order, and confirms the end of a round after it has sent
-/// the requested commits.
+/// The state machine for anti-entropy on a link that the peer has dialled. It responds to each
+/// message with digests once and in order, and confirms the end of a round after it has sent the
+/// requested commits.
 struct SyncResponder {
     private enum Phase {
         case idle
-        /// The store is computing a response. Turns that arrive meanwhile are queued.
+        /// The store is computing a response. Messages that arrive meanwhile are queued.
         case reading(waiting: [SyncTurn])
-        /// A response was sent, and the peer will send another turn or `syncEnd`.
+        /// A response was sent, and the peer will send another message or `syncEnd`.
         case awaitingTurn(SyncSession)
     }
 
-    /// How a received turn relates to the current round.
+    /// How a received message relates to the current round.
     enum Arrival {
         case begins(SyncTurn)
         case continues(SyncSession, SyncTurn)
@@ -45,9 +45,10 @@ struct SyncResponder {
         }
     }
 
-    /// Records that a response was sent, and returns the next queued turn, if there is one.
+    /// Records that a response was sent, and returns the next queued message, if there is one.
     ///
-    /// - Parameter session: the state for the next turn; nil if the round needs no further turn.
+    /// - Parameter session: the state for the next message; nil if the round needs no further
+    ///   message.
     mutating func responded(_ session: SyncSession?, limits: EngineLimits) -> Arrival? {
         guard case .reading(let waiting) = phase else {
             preconditionFailure("no response was being computed")

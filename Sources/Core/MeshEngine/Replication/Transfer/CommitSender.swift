@@ -12,10 +12,12 @@ struct LogTail {
     let through: UInt64
 }
 
-/// Sends commits within each peer's flow-control credit, and queues the streams that wait for it.
+/// Sends commits within each peer's flow-control credit. A new commit is pushed from memory. Older
+/// ones are queued as *streams*: requests such as "log L after 100", read from disk page by page.
 ///
-/// File chunks yield to other commits: `ChunkPacer` keeps few of them in flight, and the rest of
-/// their log waits on disk, in `DeferredLogs`. A *round* is one anti-entropy exchange.
+/// A large file is a long series of commits (file chunks), which must not delay other records.
+/// `ChunkPacer` therefore keeps few chunks in flight, and the rest of their log is *deferred*: it
+/// is sent as capacity allows, and anti-entropy rounds do not wait for it.
 struct CommitSender {
     private struct State {
         let isMultiplexed: Bool
@@ -23,16 +25,17 @@ struct CommitSender {
         var outbox: Outbox
         var pacer: ChunkPacer
         var deferred: DeferredLogs = DeferredLogs()
-        /// Logs whose newest commit was pushed ahead of older ones that were still being read, so
-        /// that the peer saw a gap and dropped it. If a file transfer begins, these logs join
-        /// `deferred`, which resends the commit without waiting for the next round.
+        /// Logs whose newest commit was pushed while older ones were still being read, so that the
+        /// peer saw a gap and dropped it. Normally the next round resends it. During a file
+        /// transfer, these logs are moved to `deferred`, which resends it without a round.
         var overtaken: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
         /// Whether a round has ended without waiting for a deferred log.
         var owesRound: Bool = false
         var load: ScopeLoad = ScopeLoad()
-        /// The last sequence number queued, for each log of a site group that this site has left.
+        /// After this site leaves a group of sites, its earlier writes to the group must still
+        /// reach the centre. This is the last sequence number queued for each such log.
         var withdrawn: [LogName: UInt64] = [:]
         var recordsSent: UInt64 = 0
         var rate: TransferRate = TransferRate()
@@ -93,9 +96,11 @@ struct CommitSender {
                 let entry = DeferredLogs.Entry(
                     log: run.log, after: run.through, isPaced: run.hasFileChunk)
                 if case .tail? = rest, entry.isPaced, deferred.add(entry) {
+                    // The stream has reached a file, so the rest of its log is deferred.
                     rest = nil
                     owesRound = true
                 } else if rest == nil, isMultiplexed, seen.frontier(of: run.log) > run.through {
+                    // The stream has ended, but the log grew while it was being read.
                     _ = overtaken.add(entry)
                 }
             }
@@ -149,14 +154,14 @@ struct CommitSender {
 
     mutating func remove(_ id: LinkID) { states[id] = nil }
 
-    /// - Returns: whether the share has changed, so that every link needs `updateWindow`.
+    /// - Returns: whether `windowPerLink` has changed, so that every link needs `updateWindow`.
     mutating func divideBudget(among linkCount: Int) -> Bool {
         let previous: Int = share
         share = limits.share(amongLinks: linkCount)
         return share != previous
     }
 
-    /// Applies the current share to a link and advertises it, and returns whether it was new.
+    /// Applies `windowPerLink` to a link and advertises it, and returns whether it was new.
     mutating func updateWindow(_ id: LinkID, _ out: inout Output) -> Bool {
         guard let old = states[id]?.window.share, old != share else { return false }
         states[id]?.window.share = share
@@ -248,7 +253,8 @@ struct CommitSender {
         return true
     }
 
-    /// Queues a range of this server's own log for a neighbour, with superseded counter records.
+    /// Resends a range of this server's own log, including superseded counter records. Only a peer
+    /// that serves the same clients may ask: it needs them to recognise a client's retry.
     ///
     /// - Returns: whether the request was accepted.
     mutating func receive(
@@ -265,7 +271,7 @@ struct CommitSender {
         return true
     }
 
-    /// Has the store read one chunk of the next stream that has credit and that the peer may read.
+    /// Has the store read one page of the next stream that has credit and that the peer may read.
     mutating func readNext(for link: Link, _ out: inout Output) {
         guard !isDrained(link.id),
             let stream = states[link.id]?.nextRead(for: link.certificate, &out)

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshReplication
 
 /// Queues the streams for one peer. A stream describes commits to send, such as the tail of a log.
-/// The store reads one chunk of one stream at a time.
+/// The store reads one page of one stream at a time.
 struct Outbox {
     private enum Phase {
         case idle, reading

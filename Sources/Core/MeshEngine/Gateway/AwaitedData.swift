@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// An event that a server awaits, and that depends on its site's gateway carrying WAN traffic.
+/// Something that a server waits for, and that has to cross the WAN link of its site's gateway.
 enum Demand: Hashable, Comparable, CustomStringConvertible {
     /// The gateway answers promptly on a replication link, and the centre answers the gateway.
     case route
@@ -15,8 +15,8 @@ enum Demand: Hashable, Comparable, CustomStringConvertible {
     /// A signed report of the centre arrives. Without one, missing records would go unnoticed.
     case centreReport
 
-    /// How long the demand may go without progress. A release gets longer, because the gateway
-    /// reads its own copy of the unchanged files before it forwards the first chunk.
+    /// How long the wait may go without progress. A release gets longer, because the gateway reads
+    /// its own copy of the unchanged files before it forwards the first chunk.
     var timeout: Duration {
         if case .release = self { .seconds(20) } else { .seconds(12) }
     }

@@ -6,10 +6,10 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Keeps each site linked to the partition of the centre that serves it.
+/// Keeps each site linked to the shard of the centre that serves it.
 ///
-/// A partition here is a shard: the central servers that hold one range of sites. Any other
-/// partition answers a site with a *referral*, the certificates of the servers to dial instead.
+/// A shard (in tickets, a `partition`) is the central servers that store one range of sites. Any
+/// other shard answers a site with a *referral*, the certificates of the servers to dial instead.
 struct Partitions {
     /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referrerTurn: Duration = .seconds(5)
@@ -29,7 +29,7 @@ struct Partitions {
     /// The central servers that may hold this site; none if this server is central itself.
     var upstream: [Certificate] { own.ticket.isCentral ? [] : serving(own.ticket.site) }
 
-    /// The oldest partition's servers come first.
+    /// The oldest shard's servers come first.
     private func serving(_ site: String) -> [Certificate] {
         map.partitions.filter { $0.range.contains(site: site) }.flatMap(\.servers)
             .compactMap { centres[$0] }
@@ -94,8 +94,8 @@ struct Partitions {
 
     // MARK: Choosing links
 
-    /// Keeps only the link to the oldest partition while several serve this site. A new partition
-    /// then copies the site's data from the old one, and not over the site's WAN link.
+    /// Keeps only the link to the oldest shard while several serve this site. A new shard then
+    /// copies the site's data from the old one, and not over the site's WAN link.
     func closeSurplusLinks(_ links: LinkTable, _ out: inout Output) {
         guard map.isPartitioned, !own.ticket.isCentral else { return }
         let linked: Set<String> = Self.linkedCentralSites(links)
@@ -107,8 +107,8 @@ struct Partitions {
         }
     }
 
-    /// Decides which servers of other sites may be dialled. `isSearching` means that the link to
-    /// the centre has stalled, so that further central servers are tried.
+    /// Decides which servers of other sites may be dialled. `triesOtherCentres` means that the link
+    /// to the centre has stalled.
     func dialPolicy(
         links: LinkTable, plan: DialPlan, reliesOnGateway: Bool, isDraining: Bool,
         isSearching: Bool,
@@ -129,7 +129,7 @@ struct Partitions {
         return policy
     }
 
-    /// Returns a test of whether partitions allow a dial to a member of another site.
+    /// Returns a test of whether shards allow a dial to a member of another site.
     private func dialFilter(
         links: LinkTable, plan: DialPlan, isDraining: Bool, isSearching: Bool, now: Instant
     ) -> (Member) -> Bool {
@@ -147,7 +147,7 @@ struct Partitions {
         }
         var wanted: Set<NodeID> = Set(serving(home).map(\.node))
         wanted.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
-        // This site's partition may have split while the site was offline, so ask for a referral.
+        // This site's shard may have split while the site was offline, so ask for a referral.
         let all: [NodeID] = map.partitions.flatMap(\.servers)
         let turn = Int(clamping: now.nanoseconds / Self.referrerTurn.nanoseconds)
         wanted.insert(all[(abs(turn) + Int(SiteRange.slot(of: home))) % all.count])

@@ -3,15 +3,15 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The subset of shared scopes that one anti-entropy round compares.
+/// The subset of shared scopes that one anti-entropy round compares (on the wire, a "window").
 ///
-/// A site's scopes fit in one window. Central servers share the scopes of every site, so they
-/// rotate through several windows to keep each scope list within one message.
+/// A site's scopes fit in one subset. Central servers share the scopes of every site, so they
+/// rotate through several subsets to keep each scope list within one message.
 package struct SyncWindow: Hashable, Sendable {
     package static let countMax = 4096
-    /// The target number of scopes per window.
+    /// The target number of scopes per subset.
     package static let scopes = SyncSpecification.scopesMax / 2
-    /// The one window that holds every scope.
+    /// The one subset that holds every scope.
     package static let all = SyncWindow(index: 0, count: 1)
 
     package let index: Int

@@ -2,7 +2,8 @@
 
 package import MeshCore
 
-/// One message of an anti-entropy round. The article `SyncProtocol` has the layout.
+/// One message of an anti-entropy round. The article `SyncProtocol` has the layout, and calls it a
+/// "turn".
 package struct SyncTurn: Hashable, Sendable {
     package var parts: [SyncPart]
 
@@ -17,7 +18,7 @@ package struct SyncTurn: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a turn; every list is checked against its limit before it is allocated.
+    /// Decodes a message; every list is checked against its limit before it is allocated.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= SyncSpecification.turnBytesMax else {
             throw .tooLong("turn", bytes.count, limit: SyncSpecification.turnBytesMax)
@@ -33,9 +34,9 @@ package struct SyncTurn: Hashable, Sendable {
     }
 }
 
-/// One part of a turn. Hashes are the first 48 bits under the link's salt.
+/// One part of a message. Hashes are the first 48 bits under the link's salt.
 package enum SyncPart: Hashable, Sendable {
-    /// One hash over the window, which is the subset of shared scopes that this round compares.
+    /// One hash over the subset of shared scopes that this round compares.
     case summary([UInt8], SyncWindow)
     /// The summary matched. The bytes prove that the sender has computed the same roots.
     case inSync([UInt8])
@@ -325,7 +326,7 @@ extension WireReader {
 
 /// How a peer broke the protocol; the session ends.
 package enum SyncViolation: Error, Hashable {
-    /// The peer sent more turns than a correct round needs.
+    /// The peer sent more messages than a correct round needs.
     case endless
     /// A part is not valid for this role or state.
     case unexpected
