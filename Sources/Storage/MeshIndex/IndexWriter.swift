@@ -6,7 +6,12 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Updates the tables of one namespace within a transaction. Call `finish` before it commits.
+/// Updates a namespace's query index within a transaction. Call `finish` before it commits.
+///
+/// A record has one row of indexed fields in `tables.rows`. Its JSON lists get one row per item: in
+/// `elements` if the index declares a list (`tags[]`), and in `members` if it declares a plain
+/// field (`tags`). A key in an append-only namespace can have several records; `entry` numbers
+/// them.
 struct IndexWriter {
     /// The key of one statistics counter: a position in `IndexTables.allFields`, and the kind of
     /// JSON value found in that field (a `Cell.Shape`, such as null or list).
@@ -36,7 +41,6 @@ struct IndexWriter {
         }
     }
 
-    /// Adds a row that the tables do not have yet.
     mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
         try add(extract, Self.rowKey(of: name.key, in: name.scope) + [.int(Int64(entry))])
     }

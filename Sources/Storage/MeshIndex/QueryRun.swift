@@ -13,9 +13,9 @@ package struct ResultPage: Sendable {
     package struct Hit: Sendable {
         package let scope: Scope
         package let state: KeyState
-        /// The value, or one of the entries of a log that share the key.
+        /// The matching record. In an append-only namespace, one key can have several.
         package let version: StoredVersion
-        /// The position of `version` among those entries.
+        /// The index of `version` among the key's records.
         package let entry: Int
     }
 
@@ -39,7 +39,8 @@ package struct ResultPage: Sendable {
     var indexUse: IndexUse?
 }
 
-/// Executes one query inside a read transaction.
+/// Finds a query's matches in the SQLite index, and then loads those records from the store. In the
+/// SQL, `d` is a row of the queried namespace, `s` one of a joined namespace, and `x` a match.
 struct QueryRun {
     private typealias Address = (name: KeyName, entry: Int)
 
@@ -131,6 +132,7 @@ struct QueryRun {
             FROM temp.hit CROSS JOIN \(table ?? "\(tables.rows) v ON v.id") = hit.id
             """
         var count = table == nil ? "count(*)" : "count(DISTINCT id)"
+        // Where a record has a list in a plain field, count the list's items (`m.f`) too.
         if table == nil, let number = column.number, sql.own.statistics[path, .list] > 0 {
             values += """
                  UNION ALL SELECT hit.id, m.f FROM temp.hit CROSS JOIN \(tables.members) m

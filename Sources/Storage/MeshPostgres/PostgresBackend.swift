@@ -79,7 +79,7 @@ package struct PostgresBackend: StorageBackend {
             settings, identity: identity, cipher: request.cipher, replacing: expected)
         do {
             // Every start begins a new writer generation. Continuing the last one needs proof that
-            // no write was lost, and a local `StartMark` cannot prove that of a remote database.
+            // no write was lost, and state on this host cannot prove that of a remote database.
             let store = try Store(
                 records: records, notes: PostgresNotes(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, cipher: request.cipher,
@@ -96,7 +96,7 @@ package struct PostgresBackend: StorageBackend {
         }
     }
 
-    /// Tells the store which database it is in, so that a restored copy reuses no receipt numbers.
+    /// Tells the store which database it is in, so that a restored copy reuses no serial numbers.
     /// A failure only causes a warning, because a hosted database may deny the query.
     private func identifyCopy(of store: Store) {
         do {

@@ -5,19 +5,17 @@ internal import MeshStore
 /// The tables, in the schema `holdfast`, and their migrations.
 ///
 /// Several servers can share the tables. Every key starts with `store`, the ID of one server's
-/// data, and no transaction spans two stores. An `author` is a node ID followed by the writer
-/// generation, little-endian. `arrival` and `gone` are the change feed positions at which a record
-/// was stored and superseded. `batch` holds commits, `tally` the counts of live records, `mark`
-/// metadata, `hole` the corrupt records to fetch again, and `evidence` signed commit headers. If an
-/// author signed two conflicting commits (a fork), `loser` holds the discarded one.
+/// data, and no transaction spans two stores. A log is identified by `scope` and `author`, which is
+/// a node ID followed by the little-endian writer generation. `arrival` is a change feed position.
 ///
-/// Every secondary index is partial, even where its condition always holds, so only a query on that
-/// column can use it. With stale statistics the planner would pick any index for `store`.
+/// Since all indexes start with `store`, a planner with stale statistics might pick any of them. So
+/// each secondary index has a WHERE clause, which restricts it to queries on that column.
 enum Schema {
     /// Each step raises the version by one. Append new steps; never change a released one.
     static let migrations: [[SQL]] = [initial]
 
-    /// The tables with rows of a store. `store` is last, because its row stands for all of them.
+    /// The tables with rows of a store. `store` is last, because its row declares the store
+    /// present.
     static let tables: [String] = [
         "epoch", "record", "batch", "log", "tally", "notice", "digest", "dirty", "hole", "evidence",
         "loser", "certificate", "revocation", "answer", "mark", "note", "store",
@@ -30,8 +28,9 @@ enum Schema {
         ]
 
     private static let initial: [SQL] = [
-        // The lease. `beats` counts renewals, `seal` is the encryption key's ID, and `life` the
-        // writer generation. `CommitCounter` supersedes `commits` and `arrival`.
+        // Each store's lease. `term` counts takeovers and `beats` renewals. `seal` is the
+        // encryption key's ID, and `life` the writer generation. The exact values of `commits` and
+        // `arrival` are in `CommitCounter`.
         """
         CREATE TABLE holdfast.store(store bigint PRIMARY KEY, node bytea NOT NULL, seal bytea,
             holder bytea, lease_seconds bigint NOT NULL DEFAULT 0, term bigint NOT NULL DEFAULT 0,
@@ -39,12 +38,13 @@ enum Schema {
             incarnation bigint, epoch bytea, arrival bigint NOT NULL DEFAULT 0)
             WITH (fillfactor = 10)
         """,
+        // Each process gives the change feed a new ID (`name`), from the position `start` on.
         """
         CREATE TABLE holdfast.epoch(store bigint, name bytea, start bigint NOT NULL,
             term bigint NOT NULL, PRIMARY KEY(store, name))
         """,
-        // Only a superseded record has `gone`, `share` (the quota under which it is retained), and
-        // `by_author` and `by_sequence` (the record that superseded it).
+        // Records, with their hash in `id`. Only a superseded one has `gone` (the feed position of
+        // that event), `share` (the quota that retains it), and `by_…` (its successor).
         """
         CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
             merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,
@@ -59,11 +59,13 @@ enum Schema {
         CREATE INDEX record_by ON holdfast.record(store, by_author, scope, by_sequence)
             WHERE by_author IS NOT NULL
         """,
+        // Signed commits. `parity` can restore the lost hash of one of their records.
         """
         CREATE TABLE holdfast.batch(store bigint, first bigint, last bigint NOT NULL,
             scope text COLLATE "C", author bytea, header bytea NOT NULL, signature bytea NOT NULL,
             proof bytea NOT NULL, parity bytea NOT NULL, PRIMARY KEY(store, scope, author, first))
         """,
+        // Each log's last sequence number, last commit (whose hash is `head`) and Merkle root.
         """
         CREATE TABLE holdfast.log(store bigint, number bigint NOT NULL, frontier bigint NOT NULL,
             scope text COLLATE "C", author bytea, header bytea NOT NULL, signature bytea NOT NULL,
@@ -71,6 +73,7 @@ enum Schema {
             WITH (fillfactor = 50)
         """,
         "CREATE INDEX log_number ON holdfast.log(store, number) WHERE number IS NOT NULL",
+        // The number of live records in each scope.
         """
         CREATE TABLE holdfast.tally(store bigint, live bigint NOT NULL, scope text COLLATE "C",
             PRIMARY KEY(store, scope)) WITH (fillfactor = 50)
@@ -91,15 +94,18 @@ enum Schema {
         CREATE TABLE holdfast.dirty(store bigint, leaf bigint, scope text COLLATE "C", author bytea,
             PRIMARY KEY(store, scope, author, leaf))
         """,
+        // The records to refetch from peers after corruption.
         """
         CREATE TABLE holdfast.hole(store bigint, sequence bigint, scope text COLLATE "C",
             author bytea, PRIMARY KEY(store, scope, author, sequence))
         """,
+        // Headers that prove a log's length or a fork (conflicting commits), ordered by `rank`.
         """
         CREATE TABLE holdfast.evidence(store bigint, rank bigint, scope text COLLATE "C",
             author bytea, header bytea NOT NULL, signature bytea NOT NULL,
             PRIMARY KEY(store, scope, author, rank))
         """,
+        // The commits that lost a fork, by hash (`name`).
         """
         CREATE TABLE holdfast.loser(store bigint, number bigint NOT NULL, name bytea,
             node bytea NOT NULL, bytes bytea, PRIMARY KEY(store, name))
@@ -120,10 +126,12 @@ enum Schema {
             bytes bytea NOT NULL, PRIMARY KEY(store, name))
         """,
         "CREATE INDEX answer_number ON holdfast.answer(store, number) WHERE number IS NOT NULL",
+        // Key-value metadata that changes in the same transaction as records.
         """
         CREATE TABLE holdfast.mark(store bigint, name bytea, value bytea NOT NULL,
             PRIMARY KEY(store, name))
         """,
+        // The server's other local state, which is not replicated.
         """
         CREATE TABLE holdfast.note(store bigint, kind text COLLATE "C", name bytea,
             value bytea NOT NULL, PRIMARY KEY(store, kind, name))

@@ -7,7 +7,7 @@ internal import MeshTrust
 /// Carries the identity files that change after a join to a standby's data directory: the root
 /// document, the rotated mesh secrets, an approved certificate and the departure flag.
 ///
-/// The files travel as *notes*: unreplicated metadata rows in the shared database. The standby
+/// The files travel as unreplicated rows of local state in the shared database. The standby
 /// verifies and adopts each as if a peer had sent it, so nothing is ever downgraded.
 enum SharedIdentity {
     private static let rootName = Array("root".utf8)

@@ -37,7 +37,9 @@ package struct SQLiteBackend: StorageBackend {
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
                 markStore: request.markStore, suspension: request.writeRefusal)
-            // A copied directory must not reuse receipt numbers or overdraw bounded counters.
+            // A copied directory must not reuse serial numbers or overdraw bounded counters. The
+            // fingerprint guards the numbers, but changes even with a `chown`. Counters use
+            // `origin`, which changes only with a real copy, because they must then wait for peers.
             store.identifyCopy(as: copy)
             CopyNote(store.reader).identify(origin: origin.establish(), isFirstStart: isFirstStart)
             return store
@@ -47,6 +49,7 @@ package struct SQLiteBackend: StorageBackend {
 
 extension Store {
     /// Opens or creates the store of a joined node in SQLite, without recovery. For offline tools.
+    /// The last two parameters let tests simulate a restart and a resumed VM snapshot.
     package convenience init(
         path: String, identity: DataDirectory.Identity, lock: DataDirectory.Lock?,
         cipher: StorageCipher? = nil,

@@ -10,8 +10,8 @@ internal import MeshTrust
 /// Each server converts its own copy, and all must produce the same commits although they hold
 /// different records. So the record at sequence `n` becomes a commit of its own at `2n + 1`, signed
 /// by an `ArchiveIdentity`, a stand-in author whose key derives from the operator's keys. Peers
-/// take the unused even numbers for commits that were superseded and dropped, so they expect no
-/// hash chain from one record to the next. Sequence 1 is an empty commit that opens the log.
+/// treat the gaps at even numbers as dropped commits, so they expect no hash chain from one record
+/// to the next. Sequence 1 is an empty commit that opens the log.
 struct Translation {
     private let keys: Schema4Migration.Keys
     private var archives: [NodeID: ArchiveIdentity] = [:]
@@ -52,7 +52,8 @@ struct Translation {
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
-        // Add the record's own log to its causal context, so that `summaries` applies to it.
+        // A record must supersede its key's versions in the server's earlier logs. Naming its own
+        // log in its causal context does so, because `summaries` orders those logs before it.
         let own = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(
@@ -83,7 +84,8 @@ struct Translation {
             Inheritance(generation: $0.author.generation, through: $0.sequence)
         }
         return Self.pairings(of: lineage).map { part in
-            // The author is derived without the policy, which may be unknown for a revocation.
+            // A summary's author depends on its content. A revocation must name the same author
+            // without knowing the namespace's policy, so derive it with a fixed policy.
             let author = CommitHeader(
                 summarising: part, of: archive.node, in: scope, policy: .builtIn
             )
@@ -138,8 +140,8 @@ struct Translation {
     func signingPolicy(in old: LegacyRecord) -> LegacyRecord? {
         guard let namespace = NamespacePolicy.namespace(of: old.key) else { return old }
         guard let policy = try? NamespacePolicy(decoding: old.body) else { return nil }
-        // The earliest definition used to win and now the latest does, so time is reversed. The
-        // results lie before 2005, and any policy signed later takes precedence.
+        // In schema 4 the earliest definition wins, and here the latest, so time is reversed.
+        // Dividing by 4 fits it below `latest` (in 2004), so any newly signed policy wins.
         let latest: UInt64 = 1 << 40
         // Bounded: the amount subtracted is at most `latest`.
         let created = latest - min(old.stamp.milliseconds / 4, latest)

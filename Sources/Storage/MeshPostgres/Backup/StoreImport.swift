@@ -11,7 +11,7 @@ enum StoreImport {
         transaction.queue("UPDATE holdfast.store SET holder = NULL WHERE store = \(store)")
         // The original store may have run on after the backup, so drop two rows of the metadata
         // table `mark`. With a stale `HistoryGaps`, a counter could be corrected twice for one
-        // duplicated increment. With a stale `SeriesAllocator`, receipt numbers could be repeated.
+        // duplicated increment. With a stale `SeriesAllocator`, serial numbers could be repeated.
         transaction.queue(
             """
             DELETE FROM holdfast.mark

@@ -6,15 +6,13 @@ internal import MeshCrypto
 internal import MeshStore
 internal import Synchronization
 
-/// Runs a store's transactions under its lease, and renews the lease.
+/// Ensures that only one process writes to a store, although standbys share its database. It runs
+/// the store's transactions under a lease, and renews that lease.
 ///
 /// Every writing transaction starts by locking the lease row, conditional on this process's token.
 /// The lock orders it against a takeover, so a replaced holder cannot commit. The transaction also
 /// increments the `CommitCounter`, which shows whether an unanswered COMMIT took effect and whether
 /// the database was rolled back. Only renewals update the lease row. Safety depends on no clock.
-///
-/// In that row, `beats` counts renewals and `arrival` (`feedLimit`) is an upper bound on change
-/// feed positions. The row's `address` is its `ctid`, for which "(0,0)" means unknown.
 final class Lease: Sendable {
     private static let attemptsMax = 8
     private static let tickMilliseconds = 250
@@ -30,6 +28,7 @@ final class Lease: Sendable {
 
     init(_ settings: PostgresSettings) {
         self.settings = settings
+        // PostgreSQL has no row at the physical address (0,0).
         let unheld = LeaseRow(store: settings.store, token: [], address: "(0,0)", feedLimit: 0)
         state = Mutex(LeaseState(row: unheld))
         writer = ConnectionPool(settings, size: 1)
@@ -48,6 +47,7 @@ final class Lease: Sendable {
             let token = Sodium.random(16)
             let (result, rows) = try Transaction.run(.write, on: writer) { transaction in
                 let result = try body(transaction)
+                // `beats` counts the lease's heartbeats, and `arrival` is the change feed's end.
                 let rows = transaction.queue(
                     """
                     UPDATE holdfast.store SET holder = \(token), beats = beats + 1,
@@ -222,7 +222,7 @@ final class Lease: Sendable {
         state.withLock { state in
             if failure.kind != .diskFull { state.failureCount += 1 }
             if isOutage { state.outage = failure }
-            // The next process waits until the store is back.
+            // If the store was dropped, give up the lease. A restarted process waits for a restore.
             if failure.kind == .missing { state.loss = state.loss ?? failure.message }
         }
         return failure.storeError
@@ -265,9 +265,9 @@ final class Lease: Sendable {
             if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
                 return
             }
-            // If this fails, the lease simply expires. It is also left to expire if `leaseFlag` is
-            // set: the store then has `Overlay` rows, and release 0.2.0, which cannot read them,
-            // must not take over.
+            // If this fails, the lease simply expires. It is also left to expire while the store
+            // has `HotRowOverlay` rows, because release 0.2.0 cannot read them and must not take
+            // over.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """

@@ -11,7 +11,6 @@ struct LeaseRow: Sendable {
     let store: Int
     /// The random value that the row holds while this process has the lease.
     let token: [UInt8]
-    /// The row's `ctid`.
     var address: String
     /// An upper bound on change feed positions, stored in the column `arrival`. If version 0.2.0
     /// takes over, it continues the feed from here, because it does not read the `CommitCounter`.

@@ -15,7 +15,7 @@ struct ObservedLease: Equatable, Sendable {
     init(_ row: Row) {
         holder = row.cells[0]
         renewals = row.int(1)
-        // `Overlay` may have added a flag to the column, above the bits that hold the seconds.
+        // `HotRowOverlay` may have set a flag in the column, above the bits of the seconds.
         duration = .seconds(Int32(clamping: row.int(2) % Overlay.leaseFlag))
         term = row.int(3)
     }

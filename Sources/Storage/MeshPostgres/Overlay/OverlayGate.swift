@@ -3,9 +3,9 @@
 internal import Dispatch
 internal import Synchronization
 
-/// Tells readers whether their queries must join the `Overlay`. The overlay holds the newest values
-/// of frequently updated rows, but exists only while a long-lived snapshot keeps PostgreSQL from
-/// removing old row versions. At other times, readers skip the join.
+/// Tells readers whether their queries must read the `HotRowOverlay`. The overlay holds the newest
+/// values of frequently updated rows, but exists only while a long-lived snapshot keeps PostgreSQL
+/// from removing old row versions. At other times, readers save that SQL join.
 final class OverlayGate: Sendable {
     private let isJoinRequired: Mutex<Bool> = Mutex(false)
     private let plainReaders: DispatchGroup = DispatchGroup()
@@ -19,7 +19,7 @@ final class OverlayGate: Sendable {
         return try body(mustJoin)
     }
 
-    /// Call before an overlay begins. It waits until the readers that skipped the join have ended.
+    /// Waits for the reads that ignore the overlay to end.
     func requireJoin() {
         isJoinRequired.withLock { $0 = true }
         plainReaders.wait()

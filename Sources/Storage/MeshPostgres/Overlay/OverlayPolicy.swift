@@ -2,8 +2,8 @@
 
 internal import MeshCore
 
-/// Decides when a store uses the `Overlay`, which inserts new rows instead of updating busy ones.
-/// It is used while one PostgreSQL snapshot stays open across many commits, because PostgreSQL then
+/// Decides when a store uses the `HotRowOverlay`, which keeps the values of busy rows elsewhere. It
+/// is used while one PostgreSQL snapshot stays open across many commits, because PostgreSQL then
 /// keeps all row versions, which slows down updates in place.
 struct OverlayPolicy {
     /// Selects the oldest transaction ID whose row versions a session or a replica still needs.

@@ -12,12 +12,11 @@ internal import MeshTrust
 /// Frequent changes are buffered. A rare one runs as its own statement; if it touches buffered
 /// tables, it calls `flush` first.
 ///
-/// A *loser* is the commit that lost when a log forked. In the SQL, `batch` holds commits, `hole`
-/// lists records that need repair, `life` is the writer generation, `arrival` is a record's feed
-/// position, and `share` is a superseded record's undo quota (NULL for a live record).
+/// A superseded record stays stored for a while, in case its successor is revoked. It counts
+/// against a quota, its undo bucket (column `share`, which is NULL for a live record). The column
+/// `arrival` is a record's position in the change feed, and `life` is the writer generation.
 final class ChangeWriter {
     var state: WriterState
-    /// The Merkle tree leaves whose hashes have to be recomputed.
     private(set) var dirty: Set<LogSlot> = []
     private(set) var recordsRevoked = 0
     private(set) var losersDropped = 0
@@ -28,10 +27,11 @@ final class ChangeWriter {
     private var records: RecordBuffer
     private var buffer = WriteBuffer()
 
-    /// - Parameter expectsLeftovers: Whether to look for a corrupt row at the primary key of each
-    ///   new record. That costs a round trip, so it is done only when a transaction is retried.
+    /// - Parameter replacesCorruptRows: Whether to look for a corrupt row at the primary key of
+    ///   each new record. That costs a round trip, so only a retried transaction does it.
     init(_ session: Session, state: consuming WriterState, wallMs: UInt64, expectsLeftovers: Bool) {
         self.session = session
+        // During a long snapshot, log heads and counts go to separate rows; see `HotRowOverlay`.
         session.overlay = state.overlayPrefix.map {
             Overlay(transaction: session.transaction, prefix: $0)
         }
@@ -134,7 +134,7 @@ final class ChangeWriter {
         }
     }
 
-    /// Saves the changed leaves.
+    /// Saves which Merkle tree leaves need rehashing.
     func finish() {
         if state.families.count > StoreLimits.cacheEntries { state.families = [:] }
         session.queue(
@@ -232,7 +232,6 @@ final class ChangeWriter {
         }
     }
 
-    /// Drops the cached heads of the log's family: all logs of the same node in the same scope.
     private func invalidateFamily(of log: LogName) { state.families[log.family] = nil }
 
     private func setHead(of log: LogName, to head: LogHead, signed: SignedHeader) {
@@ -245,12 +244,14 @@ final class ChangeWriter {
         markDirty(log, head.frontier...head.frontier)
     }
 
+    /// Changes the table `hole`, which lists the records to refetch from peers after corruption.
     private func changeHoles(_ log: LogName, _ range: ClosedRange<UInt64>, by statement: SQL) {
         session.queue(statement)
         markDirty(log, range)
         invalidateFamily(of: log)
     }
 
+    /// Deletes the revoked end of a log, including its commits (table `batch`).
     private func truncate(_ log: LogName, from first: UInt64) throws {
         flush()
         session.queue("DELETE FROM holdfast.hole WHERE \(within(log, first...UInt64.max))")
@@ -281,6 +282,7 @@ final class ChangeWriter {
         session.queue("UPDATE holdfast.store SET \(assignment) WHERE store = \(session.store)")
     }
 
+    /// Gives the change feed a new ID (epoch), which invalidates all earlier cursors.
     private func beginEpoch(_ name: [UInt8]) {
         session.queue("DELETE FROM holdfast.epoch WHERE store = \(session.store)")
         session.queue(

@@ -6,8 +6,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Reads commits (signed batches of records) from the table `batch`, without their records. In the
-/// SQL, each row of `u` names a log, and `withinEach` limits a subquery to that log.
+/// Reads commits (signed batches of records) from the table `batch`, without their records. To read
+/// from many logs at once, a query joins its inputs as a table `u`.
 struct CommitQueries {
     /// Rows are read by position in this list. Some queries append `u.number` as column 8.
     private static let columns: SQL = "scope, author, first, last, header, signature, proof, parity"

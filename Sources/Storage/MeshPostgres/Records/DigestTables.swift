@@ -6,8 +6,8 @@ internal import MeshRules
 
 /// The logs' Merkle trees. A write only marks its leaf dirty; `refresh` computes the hashes.
 ///
-/// In SQL, `place` is a node's index within its level, `frontier` is a log's last sequence number,
-/// and `share IS NULL` selects the live records, which no other record has superseded.
+/// Each query joins its inputs as a table `u`, in which `number` is a leaf's index and `place` is a
+/// tree node's index within its level. `OFFSET 0` forces one index lookup per input.
 struct DigestTables {
     struct Node: Hashable {
         let log: LogName
@@ -50,6 +50,7 @@ struct DigestTables {
                 }
                 let state = LogState(
                     author: log.author, frontier: row.unsigned(2), root: row.digest(3))
+                // A summary gets here only if its header is corrupt, so treat it as absent.
                 return log.author.generation.isSummary ? .removed(log) : .log(log.scope, state)
             }
         }
@@ -61,7 +62,8 @@ struct DigestTables {
         ).map { try $0.map { LogSlot(try $0.log(), $0.unsigned(2)) } }
     }
 
-    /// Reads the hashes of each leaf's live records in order, except records marked lost (holes).
+    /// Reads the hashes of each leaf's live records (`share IS NULL`), in order. It omits those
+    /// that the table `hole` lists as corrupt, so that anti-entropy fetches them again.
     func records(in leaves: [LogSlot]) -> Deferred<[LogSlot: [(offset: UInt8, id: Digest)]]> {
         let span = DigestTree.leafSpan
         // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.

@@ -5,10 +5,11 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Stores what is known about forks, in which an author signed two commits for one sequence number.
-/// The table `evidence` holds the conflicting headers. Only one of the commits stays in the log.
-/// The table `loser` keeps the other under its hash (`name`), so that its author can write the
-/// records again. A row without `bytes` marks a record that this node has already rewritten.
+/// Stores the remains of forks. A log forks if its author signs two commits for one sequence
+/// number, as after a VM snapshot is restored. The table `evidence` holds the conflicting headers.
+///
+/// Only one commit stays in the log. The table `loser` keeps the other under its hash (`name`), so
+/// that its author can fetch it and rewrite the records. `number` orders a node's rows by age.
 struct ForkTables {
     let session: Session
 
@@ -59,7 +60,10 @@ struct ForkTables {
         ).map { ($0.unsigned(0), message(in: $0)) }
     }
 
-    /// Returns how many older commits of the node were dropped to make room.
+    /// Stores a losing commit, and returns how many of the node's older ones were evicted.
+    ///
+    /// - Parameter message: Nil stores only `hash`, which is then that of a record. An author thus
+    ///   remembers having rewritten the record. These small rows have a higher limit.
     func addLoser(_ name: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
         let known = try losers(named: [name]).get()[name]
         if known != nil, message == nil { return 0 }

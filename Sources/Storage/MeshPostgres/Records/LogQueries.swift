@@ -5,13 +5,15 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Reads the heads of logs, and the signed headers that prove forks. The column `author` holds a
-/// 32-byte node ID and an 8-byte little-endian writer generation. Each generation has its own log,
-/// whose last sequence number is its `frontier`. The table `batch` holds commits, and `hole` lists
-/// the records that were lost to corruption.
+/// Reads where logs end (their heads), and the signed commit headers that prove forks.
+///
+/// A node has one log per scope and writer generation. The column `author` holds the 32-byte node
+/// ID and the 8-byte little-endian generation. A query for many logs joins its inputs as a table
+/// `u`, and `LATERAL (… OFFSET 0)` forces one index lookup per input.
 struct LogQueries {
     struct End {
         let log: LogName
+        /// The header of the log's last commit.
         let signed: SignedHeader
         /// Its `evidence` is not filled in.
         var head: LogHead
@@ -19,11 +21,12 @@ struct LogQueries {
 
     let session: Session
 
-    /// Matches summaries: logs that only list earlier logs of their node, so that those can be
-    /// deleted. A summary's generation has the top 16 bits set, which are bytes 39 and 40.
+    /// Matches lineage summaries. A summary records where a node's old logs end, so that those can
+    /// be deleted. It is stored as a log whose generation has the top 16 bits (bytes 39, 40) set.
     static let isSummary: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
 
-    /// Selects from the logs `l` that match a condition.
+    /// Selects the heads of the matching logs, each with its first corrupt record (from `hole`) and
+    /// optionally its first commit (from `batch`).
     private func select(where condition: SQL, withFirstCommit: Bool = false) -> SQL {
         let sameLog: SQL = "store = l.store AND scope = l.scope AND author = l.author"
         let firstHeader: SQL =
@@ -50,7 +53,7 @@ struct LogQueries {
         ).map { try $0.compactMap(verify) }
     }
 
-    /// Reads the heads of log families (all logs of a node in a scope). Each name gets an entry.
+    /// Reads the heads of all logs of each given node and scope. Every ID gets an entry.
     func families(_ names: [LogFamilyID]) -> Deferred<[LogFamilyID: LogFamily]> {
         let members: SQL =
             "store = \(session.store) AND scope = u.scope AND author BETWEEN u.low AND u.high"
@@ -71,6 +74,7 @@ struct LogQueries {
             }
             for row in try logs.get() {
                 guard var end = try verify(row) else { continue }
+                // A log's first commit lists the earlier logs that it continues.
                 let last = end.signed.header
                 let first = last.first == 1 ? last : try? CommitHeader(decoding: row.bytes(7))
                 end.head.inherits = first?.inherits ?? []

@@ -14,6 +14,9 @@ internal import Synchronization
 /// Only the holder of the `Lease` writes, one transaction at a time. An ordinary transaction takes
 /// two round trips: `ReadSetLoader` loads what it reads, and `ChangeWriter` sends its changes with
 /// the COMMIT. The cached `WriterState` survives only a transaction that commits.
+///
+/// While any session holds an old snapshot, PostgreSQL cannot prune row versions, and hot rows get
+/// slow to update. Their new values then go to separate rows, the *overlay* (`HotRowOverlay`).
 package final class PostgresRecords: RecordStore, LeasedStore {
     private struct Writer {
         /// The number of the current `WriterLease`.
@@ -242,9 +245,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
     }
 
-    /// Keeps the `Overlay` active while any database session holds an old snapshot. PostgreSQL then
-    /// cannot prune old row versions, so frequently updated values move to separate overlay rows.
-    /// Call about once a second.
+    /// Starts or ends the overlay as old snapshots come and go. Call about once a second.
     func adaptToSnapshots() throws {
         guard availability == .available, writer.withLock({ $0.overlay.isCheckDue }) else { return }
         let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }

@@ -9,10 +9,9 @@ internal import MeshTrust
 
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
-/// The columns `gone` and `share` are NULL until a record is superseded, and `arrival` is its
-/// change feed position. A *summary* is a log without records that lists the ends of a node's
-/// earlier logs. A log *forks* if its author signs two commits for one sequence number. Their
-/// headers are the *evidence*, and the commit that is set aside is the *loser*.
+/// A record is *live* until another supersedes it. It then gets values in `gone` (the feed position
+/// of that event) and `share` (the quota that retains it). Either is NULL for a live record, and a
+/// query tests the one that suits its index. `arrival` is the record's own feed position.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs
@@ -33,6 +32,7 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     var mesh: MeshID { session.mesh }
+    /// Caches the lists of revoked nodes' commits that remain valid.
     var inventories: InventoryCache { session.trust.inventories }
     var corruptItems: Set<CorruptItem> { session.corruptItems }
     private var store: SQL { session.store }
@@ -107,6 +107,8 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Logs
 
+    /// Omits what anti-entropy no longer needs: summarised logs without live records. It also omits
+    /// the summaries themselves, which are logs that only record where a node's old logs end.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         let pending = logs.evidence(where: within(scope))
         let ends = try logs.ends(where: "\(within(scope)) ORDER BY number DESC").get()
@@ -153,6 +155,7 @@ final class PostgresSnapshot: RecordSnapshot {
         return Dictionary(listed.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
     }
 
+    /// How many records each scope has ever had, including those of deleted logs.
     func knownCounts() throws -> [Scope: UInt64] {
         let pending = summaries(in: nil)
         var ends: [Scope: [Dot]] = [:]
@@ -252,6 +255,7 @@ final class PostgresSnapshot: RecordSnapshot {
                 0) ?? 0
     }
 
+    /// How many records must be refetched from peers because of corruption.
     func holeCount(in scope: Scope?) throws -> Int {
         try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].int(0)
     }
@@ -267,6 +271,7 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Forks and trust
 
+    /// The logs with signed proof of their length, or of a fork (two commits at one position).
     func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
         try session.rows(
             "SELECT DISTINCT scope, author FROM holdfast.evidence WHERE \(within(scope))"

@@ -15,7 +15,7 @@ struct ReadAhead {
 
     init(_ queries: RecordQueries) { self.queries = queries }
 
-    /// Notes the keys that a reader was just given, and will probably look up in this order.
+    /// Takes the keys that a reader was just given, and will probably look up in this order.
     mutating func expect(_ keys: [KeyName]) { expected = keys }
 
     mutating func versions(of key: KeyName) throws -> [RecordRow] {

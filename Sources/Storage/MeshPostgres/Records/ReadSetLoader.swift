@@ -6,9 +6,8 @@ internal import MeshRules
 
 /// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips.
 ///
-/// `ReadSet` documents each kind of read. To support another, add it to `queueIndependent`. A
-/// *family* is one node's logs in one scope, and a *loser* is a commit that lost a fork. An *undo
-/// share* is a quota for superseded records, so a live record has no `share`.
+/// Queries are queued first and sent together. Each has a `Collector`, which copies its result into
+/// `ReadResults`. `ReadSet` documents the kinds of read; add a new one to `queueIndependent`.
 struct ReadSetLoader {
     private typealias Step = (inout ReadResults) throws -> Void
 
@@ -26,9 +25,9 @@ struct ReadSetLoader {
         logs = LogQueries(session: session)
     }
 
-    /// Loads everything but trust, inventories and undo usage, which callers take from caches.
+    /// Leaves out what the callers have cached: certificates, revocations and quota usage.
     ///
-    /// - Parameter families: Cached log heads, by node and scope. Receives those that were read.
+    /// - Parameter logsByNode: The cache of log heads. Receives those that were read.
     func load(_ reads: ReadSet, families: inout [LogFamilyID: LogFamily]) throws -> ReadResults {
         var loaded = ReadResults()
         let named = logs.families(reads.families.filter { families[$0] == nil })
@@ -47,6 +46,7 @@ struct ReadSetLoader {
         loaded.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
         let found = try ranges.get()
         for log in reads.records.keys {
+            // The flag means "is live": only a superseded record has an undo bucket.
             loaded.records[log] = (found[log] ?? []).map { ($0.held, $0.share == nil) }
         }
         return loaded

@@ -11,7 +11,7 @@ struct RecordRow {
     let bytes: [UInt8]
     let storedByteCount: Int
     let position: FeedPosition
-    /// The quota under which a superseded record is retained for undo; nil if it is live.
+    /// A superseded record is kept under this quota, in case its successor is revoked; nil if live.
     let share: UndoShare?
     /// Nil if the record is live.
     let supersededAt: FeedPosition?
@@ -20,11 +20,11 @@ struct RecordRow {
     var scoped: ScopedVersion { ScopedVersion(scope: log.scope, held: held) }
 }
 
-/// Reads records. `OFFSET 0` makes a lateral subquery do one index lookup per row of the batch `u`.
-///
-/// The columns `arrival` and `gone` are the feed positions at which a record was stored and
-/// superseded. `share` is the undo quota that retains a superseded record, and NULL for a live one.
+/// Reads and verifies records. To look up many at once, a query joins its inputs as a table `u`,
+/// and `LATERAL (… OFFSET 0)` forces one index lookup per input.
 struct RecordQueries {
+    /// Rows are read by index: 2 is the sequence number, 3 the hash, 4 the record, 5 its key, 6 its
+    /// merge kind and 7 its feed position. 8 is `RecordRow.undoBucket`, and 9 is `supersededAt`.
     private static let columns: SQL =
         "scope, author, sequence, id, bytes, key, merge, arrival, share, gone"
 
@@ -39,7 +39,6 @@ struct RecordQueries {
         matching(condition).map { try $0.compactMap(verify) }
     }
 
-    /// The records that match a condition for each entry of the batch `u`.
     private func lookUp(
         _ entries: some Collection, as batch: @autoclosure () -> SQL, where condition: SQL
     ) -> Deferred<[Row]> {
@@ -146,7 +145,7 @@ struct RecordQueries {
         }
     }
 
-    /// Returns live records whose signed commit is lost, except the records of counters.
+    /// Finds live records, other than counters, that the table `hole` lists for refetching.
     func unproven(limit: Int) -> Deferred<[RecordRow]> {
         session.queue(
             """

@@ -33,7 +33,7 @@ final class Session {
     @discardableResult
     func queue(_ statement: SQL) -> Deferred<[Row]> { transaction.queue(statement) }
 
-    /// Queues a statement about a batch, unless the batch is empty.
+    /// Queues a statement, unless it has no inputs.
     @discardableResult
     func queue(for batch: some Collection, _ statement: @autoclosure () -> SQL) -> Deferred<[Row]> {
         batch.isEmpty ? Deferred { [] } : queue(statement())
@@ -46,7 +46,6 @@ final class Session {
         "store = \(store) AND scope = \(log.scope) AND author = \(log.author)"
     }
 
-    /// The condition for the rows of the log that a batch `u` names.
     var withinEach: SQL { "store = \(store) AND scope = u.scope AND author = u.author" }
 
     func encrypted(_ bytes: [UInt8]) -> [UInt8] { cipher?.encrypt(bytes) ?? bytes }
@@ -95,7 +94,7 @@ extension SQL {
         """
     }
 
-    /// A family is all logs of one node in one scope. Their authors lie between `low` and `high`.
+    /// The authors of all logs of one node lie between `low` and `high`.
     static func batch(_ families: [LogFamilyID]) -> SQL {
         """
         unnest(\(each: families.map(\.scope)),

@@ -4,10 +4,8 @@ internal import MeshCore
 internal import MeshRules
 internal import MeshStore
 
-/// Records the start of a new process, inside the transaction that takes the lease (the sole right
-/// to write). The column `term` counts takeovers, `seal` is the encryption key's ID, `life` the
-/// writer generation, `arrival` an upper bound on the change feed's end, and `epoch` the ID of that
-/// feed's history.
+/// Records the start of a new process, in the transaction that takes the lease (the right to
+/// write).
 struct Takeover {
     let session: Session
     let node: NodeID
@@ -29,9 +27,13 @@ struct Takeover {
         let observed = try Standby.readLease(
             in: session.transaction, of: node, store: settings.store, isLocking: true)
         guard expected == nil || expected == observed else { throw StoreError.leaseLost }
+        // The last holder may have left newer log heads and counts in separate rows. Merge them.
         try session.transaction.overlay.merge()
         let frontiers = LogQueries(session: session).frontiers(of: node)
         let counterRows: Deferred<[Row]> = session.queue(CommitCounter.query(store: settings.store))
+        // The columns are: 0 the encryption key's ID, 1 the number of leases so far, 2 the writer
+        // generation (NULL in a new store), 3 the SWIM incarnation, 4 the change feed's ID, 5 an
+        // upper bound on the feed's end, and 6 the number of transactions.
         let row = try session.rows(
             """
             SELECT seal, term, life, incarnation, epoch, arrival, commits FROM holdfast.store
@@ -58,6 +60,8 @@ struct Takeover {
         return lease
     }
 
+    /// Each start gives the feed a new ID (epoch). Recent ones are kept, so that cursors can
+    /// resume.
     private func save(_ lease: WriterLease, commits: Int) {
         let (store, start) = (session.store, lease.start)
         session.queue(

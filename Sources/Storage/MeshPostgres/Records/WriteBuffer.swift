@@ -5,8 +5,11 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 
-/// Buffers the frequent writes to tables other than `record`, and sends one statement per table. In
-/// SQL, `batch` holds commits, `tally` holds record counts, and `arrival` is a feed position.
+/// Buffers the frequent writes to tables other than `record`, and sends one statement per table.
+///
+/// Commits go to `batch`, log heads to `log`, record counts to `tally`, and removed keys to
+/// `notice` with their feed position (`arrival`). During a long snapshot, updates in place are
+/// slow, so `session.overlay` diverts heads and counts to separate rows.
 struct WriteBuffer {
     struct Notice: Hashable {
         let scope: Scope
@@ -16,8 +19,7 @@ struct WriteBuffer {
     /// By their first sequence number; a nil value deletes the commit.
     var commits: [LogSlot: HeldCommit?] = [:]
     var heads: [LogName: (head: LogHead, signed: SignedHeader)] = [:]
-    var notices: [Notice: FeedPosition] = [:]  // Change feed entries for removed records.
-    /// By how much the number of live records changes.
+    var notices: [Notice: FeedPosition] = [:]
     var liveCounts: [Scope: Int] = [:]
     var responses: [(name: String, answer: IdempotencyEntry)] = []
 
@@ -49,6 +51,7 @@ struct WriteBuffer {
     }
 
     private func writeCommits(_ session: Session) {
+        // `inputTable` passes the commits' keys as a table `u`.
         let deleted = commits.filter { $0.value == nil }.map(\.key)
         session.queue(
             for: deleted,

@@ -7,15 +7,13 @@ internal import MeshRules
 /// A transaction takes the state and hands it back only if it commits. After a failure the next
 /// transaction loads it again, so nothing has to be undone.
 struct WriterState: Sendable {
-    /// The end of the feed.
     var position: FeedPosition
-    /// The highest number that a log was given.
     var logNumber: Int
     var responses: ResponseTable.Counters
     var undo: UndoLedger
     var families: [LogFamilyID: LogFamily] = [:]  // Cached log heads, by node and scope.
-    /// The name prefix of `Overlay` rows, which hold often-updated values during a long snapshot.
-    /// It is nil while there is no overlay.
+    /// While a long snapshot is open, PostgreSQL is slow to update hot rows, so `HotRowOverlay`
+    /// stores their values in other rows. This prefixes those rows' names; nil at other times.
     var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
@@ -36,8 +34,12 @@ struct WriterState: Sendable {
     }
 }
 
-/// Counts the superseded records that are retained so that a revocation or a fork can be undone.
-/// Each *class* has a quota. A *share* is the part of a class with one author and superseding node.
+/// Tracks the space of superseded records, which are kept in case their successor is revoked or
+/// loses a fork.
+///
+/// There are three quotas (`UndoClass`): for records that their own author overwrote, for those
+/// that another node overwrote, and for system records. Within a class, each pair of author and
+/// overwriting node has a bucket (column `share`). A full class trims its largest buckets.
 struct UndoLedger: Sendable {
     private(set) var shares: [UndoShare: UndoUsage] = [:]
     private(set) var classes: [UndoClass: UndoUsage] = [:]

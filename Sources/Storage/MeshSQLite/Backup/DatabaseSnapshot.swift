@@ -13,7 +13,7 @@ struct DatabaseSnapshot: BackupSource {
 
     func snapshot() throws -> StorageSnapshot? {
         if let corruption = corruptionGuard.corruption { throw corruption.error }
-        // Copy the notes (local state) first, so that they are never newer than the database.
+        // Copy the local state first, so that it is never newer than the database.
         let notes = try notes.serialized()
         guard let pages = try records.afterFullCheckpoint({ try corruptionGuard.beginSnapshot() })
         else {

@@ -36,8 +36,7 @@ package enum SQLiteRestore {
         }
     }
 
-    /// Makes the next start write to new logs (a new *writer generation*), even if state that the
-    /// host keeps outside the database would let it continue the old logs.
+    /// Makes the next start write to new logs (a new *writer generation*).
     ///
     /// The original may have written more since the copy, and no sequence number may be reused.
     ///
@@ -45,9 +44,11 @@ package enum SQLiteRestore {
     package static func endWriterGeneration(_ path: String) throws {
         try SchemaProbe.check(path)
         try open(path) { db in
+            // A start continues the old logs only if it finds the previous process's feed epoch.
             try Meta.remove(db, "epoch")
-            // Since the copy, the original may have cancelled duplicate increments and issued
-            // receipt numbers. Remove the saved progress of both, so that neither is repeated.
+            // Since the copy, the original may have cancelled duplicate counter increments (tracked
+            // by `HistoryGaps`) and issued serial numbers. Remove the outdated progress of both, so
+            // that neither is repeated. "mark/" prefixes the store's metadata keys.
             try Meta.remove(db, "mark/" + HistoryGaps.metadataKey)
             try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
         }
@@ -58,7 +59,8 @@ package enum SQLiteRestore {
         try DataDirectory.write([], to: DataDirectory.catchUpMarker(of: path), mode: 0o600)
     }
 
-    /// Removes what an earlier database of the same name has left, except its notes.
+    /// Removes the auxiliary files of an earlier database at `path`, except that of its local
+    /// state.
     package static func removeRemains(of path: String) throws {
         let files = DatabaseFiles(database: path, disk: LocalDisk())
         try files.discardDraft()

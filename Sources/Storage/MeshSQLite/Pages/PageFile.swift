@@ -16,6 +16,7 @@ final class PageFile {
     private let inner: UnsafeMutablePointer<sqlite3_file>
     private let memory: UnsafeMutableRawPointer
     private let kind: Kind
+    /// Counts the reads and writes in progress, so that a hung disk is noticed.
     private let calls: DiskCalls?
     let index: WALIndex
     /// Whether SQLite must do without a write-ahead log, because it could not create one.
@@ -67,7 +68,8 @@ final class PageFile {
         let page = UnsafeRawBufferPointer(target)
         guard code == SQLITE_OK, case .pages(let monitor) = kind, !Self.isIntact(page, at: offset)
         else { return code }
-        // A concurrent rewrite of the page can tear a read, so retry before reporting corruption.
+        // Erasure zeroes the unused space of pages behind SQLite's back. That can tear a concurrent
+        // read, so retry before reporting corruption.
         let wasTorn = monitor.retryingBetweenRewrites {
             rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
         }
@@ -129,7 +131,6 @@ final class PageFile {
         }
     }
 
-    /// Makes a call that changes or syncs the file.
     private func writing(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32 {
@@ -137,6 +138,7 @@ final class PageFile {
         return calls.writing { forward(call) } ?? SQLITE_IOERR
     }
 
+    /// Lets running backups copy the old bytes first (copy-on-write).
     private func willChange(_ bytes: Range<Int>) {
         if case .pages(let monitor) = kind { monitor.snapshots.preserve(bytes) }
     }
@@ -160,7 +162,8 @@ final class PageFile {
     }
 
     private static func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
-        // A page that SQLite skipped while the file grew was never written, and is all zeros.
+        // A page that SQLite skipped while the file grew is all zeros. While erasure zeroes a
+        // page's unused space, the page has a temporary checksum that ignores that space.
         PageChecksum.stored(in: page) == PageChecksum.of(page, number: number(offset))
             || page.allSatisfy { $0 == 0 }
             || PageGap.hasInterimChecksum(Array(page), number: Int(number(offset)))

@@ -8,6 +8,7 @@ internal import MeshSQL
 struct AbsenceQuery {
     static let keysAtOnce: Int = 32
 
+    /// `gone IS NULL` selects the records that have not been superseded.
     private static let findAny: String = """
         SELECT 1 FROM (VALUES \(repeatElement("(?)", count: keysAtOnce).joined(separator: ",")))
         CROSS JOIN record WHERE scope = ? AND key = column1 AND gone IS NULL LIMIT 1

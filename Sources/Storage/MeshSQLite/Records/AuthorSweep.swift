@@ -14,6 +14,7 @@ struct AuthorSweep {
     /// Pairs of an author and a scope that one transaction checks.
     private static let probesPerStep = 2048
 
+    /// Every table of `Schema` with the columns `scope` and `author`.
     private static let tables = [
         "log", "beginning", "root", "batch", "record", "node", "dirty", "damage", "evidence",
     ]

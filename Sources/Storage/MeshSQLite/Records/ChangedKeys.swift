@@ -4,16 +4,16 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Collects the keys that a transaction changes, to update `TombstoneRuns` (the stored ranges of
-/// deleted keys, which lists skip). A scope without tombstones costs no SQL statement.
+/// Collects the keys that a transaction changes, to update `DeletedRanges`, the table that lets key
+/// listings skip deleted keys. A scope without tombstones costs no SQL statement.
 struct ChangedKeys {
     /// The last thing that happened to a key.
     enum Event { case valueAdded, tombstoneAdded, other }
 
     private var events: [Int64: [[UInt8]: Event]] = [:]
-    /// Whether a scope may have runs. Kept between transactions.
+    /// By scope. It is kept between transactions.
     private var hasRuns: [Int64: Bool] = [:]
-    /// False for a database that is being rebuilt, which has no runs yet.
+    /// False for a database that is being rebuilt, which has no ranges yet.
     private let isEnabled: Bool
 
     init(isEnabled: Bool) { self.isEnabled = isEnabled }

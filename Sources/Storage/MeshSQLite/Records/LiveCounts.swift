@@ -22,6 +22,7 @@ enum LiveCounts {
         /// - Parameter cache: The counts that earlier transactions have saved.
         mutating func save(_ db: Database, cache: inout [Int64: Int64]) throws {
             for (scope, change) in live where change != 0 {
+                // -1 stands for a missing count. Like any negative result, it forces a recount.
                 var count: Int64 =
                     try (cache[scope] ?? LiveCounts.stored(scope, db)).map { $0 &+ change } ?? -1
                 if count < 0 { count = try LiveCounts.counted(scope, db) }

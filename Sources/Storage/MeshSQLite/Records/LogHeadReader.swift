@@ -6,17 +6,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Reads the heads of the logs in one snapshot, with their holes and their evidence of forks.
-///
-/// A hole is a lost record before the head. A fork is two signed commits for one sequence number. A
-/// summary is a commit that lists where a node's earlier logs end, so that logs without live
-/// records can be dropped. In SQL, `damage` lists the holes, and `life` is the writer generation.
+/// Reads where logs end (their heads) in one snapshot. It does not read first commits, so each
+/// head's list of earlier logs stays empty. In SQL, `life` is the writer generation.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches
     private let verifier: RowVerifier
     private let mesh: MeshID
-    /// Caches the last result of `summarisedLogs`.
     private var summarisedEnds: [Int64: [Author: UInt64]] = [:]
 
     init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {
@@ -36,6 +32,7 @@ final class LogHeadReader {
             firstHole: try firstHole(key))
     }
 
+    /// Omits summarised logs without live records, and the summaries, which never have records.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         let holes = try db.rows(
@@ -78,6 +75,7 @@ final class LogHeadReader {
         return heads
     }
 
+    /// The first record that must be refetched from a peer. The table `damage` lists them.
     func firstHole(_ log: LogKey) throws -> UInt64? {
         try db.first(
             "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",
@@ -85,6 +83,7 @@ final class LogHeadReader {
         ) { max($0.sequence(0), 1) }
     }
 
+    /// Signed headers that prove the log's length, or a fork (two commits at one position).
     func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
         guard let key = try caches.key(db, log) else { return [] }
         return try db.rows(
@@ -98,6 +97,8 @@ final class LogHeadReader {
         }.compactMap(\.self)
     }
 
+    /// The last sequence number of each log that a summary lists. A summary is a special log that
+    /// records where a node's old logs end, so that those can be deleted.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
         if let cached = summarisedEnds[id] { return cached }

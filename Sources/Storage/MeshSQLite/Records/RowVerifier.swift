@@ -10,12 +10,11 @@ internal import MeshTrust
 
 /// Decodes the record, commit and log rows of one snapshot, and collects those that are corrupt.
 ///
-/// The table `batch` holds commits, and `damage` the *holes*: records to refetch from a peer.
-/// `arrival` and `gone` are the feed positions at which a record was stored and superseded, `by_*`
-/// names its successor, `undo` is the quota that retains it, and `sum` is the row's checksum.
+/// A record's row has two checks. Its hash (`id`) covers the record's bytes, and its checksum
+/// (`sum`) covers the hash and the metadata. Comparing both shows which part is corrupt.
 final class RowVerifier {
     private(set) var corruptItems: Set<CorruptItem> = []
-    /// The first record that a commit lists but the index does not find, apart from known holes.
+    /// A record that its commit lists, but that is neither found nor known to be lost.
     private(set) var firstUnindexed: (log: LogKey, sequence: UInt64)?
     private let db: Database
     private let caches: SQLiteCaches
@@ -35,7 +34,8 @@ final class RowVerifier {
 
     // MARK: Records
 
-    /// The columns that `record(_:)` reads, in its order.
+    /// Rows are read by index into this list. `arrival` is the change feed position. Columns 8 to
+    /// 11 are NULL until the record is superseded: when, under which retention quota, and by what.
     static let recordColumns =
         "arrival, scope, author, sequence, key, id, bytes, merge, gone, undo, by_author, by_sequence, sum"
 
@@ -61,6 +61,7 @@ final class RowVerifier {
         let hash = Record.id(of: bytes, in: mesh)
         let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
         let isIntact = metadata.checksum == row.bits(12)
+        // If the checksum fits the computed hash, only the stored hash is corrupt.
         let isHashTrusted = isIntact || Self.metadata(row, id: hash).checksum == row.bits(12)
         guard try isHashTrusted || isProven(hash, metadata),
             let scope = try caches.scope(db, metadata.log.scope),
@@ -86,7 +87,6 @@ final class RowVerifier {
             supersededAt: metadata.superseded?.0)
     }
 
-    /// Rows of a query that begins with `recordColumns`.
     func records(_ rest: String, _ values: SQLValue...) throws -> [RecordRow] {
         var all: [RecordRow] = []
         try db.each("SELECT \(Self.recordColumns) FROM record \(rest)", list: values) { row in
@@ -164,7 +164,7 @@ final class RowVerifier {
 
     // MARK: Commits
 
-    /// The columns that `commit(_:of:_:)` reads.
+    /// Columns of the commit table, `batch`. `parity` can restore the lost hash of a record.
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
     /// Verifies a commit's row. A corrupt row is added to `corruptItems`.
@@ -237,6 +237,8 @@ final class RowVerifier {
             let hash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
             let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
             guard commit.header.range.contains(metadata.sequence) else { return true }
+            // After a checksum failure, the stored hash cannot judge the bytes. Pass on the
+            // computed hash instead, which the caller can check against the commit's Merkle root.
             let isHashTrusted = metadata.checksum == row.bits(12)
             rows[metadata.sequence] = HeldCommit.Row(
                 id: isHashTrusted ? metadata.id : hash, isLive: metadata.superseded == nil,

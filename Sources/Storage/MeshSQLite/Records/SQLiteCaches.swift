@@ -6,7 +6,7 @@ internal import MeshSQL
 internal import MeshStore
 
 /// Maps scopes and authors to their row IDs and back. An author is a node and a writer generation
-/// (`life` in SQL). It also caches log heads by *family*, which is one node's logs in one scope.
+/// (`life` in SQL). It also caches the heads of each node's logs.
 ///
 /// The writer's instance is valid until a rollback. A reader's lasts for one snapshot, except for
 /// `Names`, which its connection keeps.

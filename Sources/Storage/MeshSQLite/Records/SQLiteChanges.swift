@@ -8,11 +8,12 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Applies `StoreChange`s to the tables (see `Schema`), and maintains what derives from them: feed
-/// positions, dirty Merkle tree leaves, row checksums and record counts. In SQL, `arrival` is a
-/// feed position, `batch` a commit, `life` a writer generation, and `loser` a commit that lost a
-/// fork. A superseded row has `gone` set, and is kept as an "undo" row in case its successor is
-/// removed.
+/// Applies `StoreChange`s to the tables (see `Schema`), and maintains what derives from them:
+/// change feed positions, dirty Merkle tree leaves, row checksums and record counts.
+///
+/// A record's row ID, `arrival`, is its feed position. An overwritten record is kept for a while,
+/// in case its successor is revoked. Its row then gets `gone`, the feed position of the overwrite,
+/// and `undo`, the quota (undo bucket) that it counts against. Commits are in the table `batch`.
 final class SQLiteChanges {
     let caches = SQLiteCaches()
     var responses: IdempotencyTable = IdempotencyTable()
@@ -31,7 +32,6 @@ final class SQLiteChanges {
     /// Whether this transaction has stored a record outside the mesh's own namespaces.
     var hasApplicationRecords = false
     var keys: ChangedKeys
-    /// The records that revocations have removed since `takeRevokedCount`.
     private var revokedCount = 0
     var losersDropped = 0
 
@@ -64,6 +64,7 @@ final class SQLiteChanges {
         dirty.trim()
     }
 
+    /// Applies changes in order. Consecutive inserts or removals share SQL statements.
     func apply(_ changes: [StoreChange], _ db: Database) throws {
         var records: [NewRecord] = []
         var rest: ArraySlice<StoreChange> = changes[...]
@@ -90,7 +91,7 @@ final class SQLiteChanges {
         try insert(&records, db)
     }
 
-    /// Call before a transaction that has applied changes commits.
+    /// Updates the ranges of deleted keys, which listings skip. Call before the commit.
     func updateTombstoneRuns(_ db: Database) throws {
         try keys.updateRuns(SQLiteSnapshot(db, caches: caches, trust: trust, cipher: cipher))
     }
@@ -133,6 +134,7 @@ final class SQLiteChanges {
             try setHead(log, head, header: header, signature: signature, db: db)
         case .removeLog(let log):
             let key = try caches.makeKey(db, log)
+            // These hold the log's head, a copy of its first header, and any proof of a fork.
             for table in ["log", "beginning", "evidence"] {
                 try db.run(
                     "DELETE FROM \(table) WHERE scope = ? AND author = ?", .int(key.scope),
@@ -163,10 +165,12 @@ final class SQLiteChanges {
             trust.add(revocation)
         case .idempotencyEntry(let name, let entry): try responses.store(entry, forKey: name, db)
         case .generation(let generation):
+            // "life" is the stored name of the writer generation.
             var writer = WireWriter()
             writer.u64(generation.value)
             try Meta.set(db, "life", value: writer.bytes)
         case .epoch(let name):
+            // The feed gets a new ID (epoch), which invalidates all earlier cursors.
             try db.run("DELETE FROM epoch")
             try db.run(
                 "INSERT INTO epoch VALUES(?, ?, 0)", .bytes(name), .sequence(counters.arrival))
@@ -327,6 +331,7 @@ final class SQLiteChanges {
         caches.families.invalidate(log)
     }
 
+    /// Rewrites the other columns of a row whose record bytes are intact. `id` is their hash.
     private func repair(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
         let key = try caches.makeKey(db, log)
         verified = VerifiedRows()  // The row gets another position.
@@ -383,6 +388,8 @@ final class SQLiteChanges {
         try dirty.mark(key, head.frontier, db: db)
     }
 
+    /// Updates the table `damage`, which lists the records to refetch from peers: missing ones, and
+    /// unsigned ones, whose signed commit is corrupt. Digests omit them until they are repaired.
     private func note(_ change: StoreChange, _ db: Database) throws {
         switch change {
         case .hole(let log, let sequence):

@@ -74,6 +74,7 @@ struct SQLiteDigests {
             return true
         }
         scopes = states.mapValues { ComparedLogs($0) }
+        // A summary records where a node's old logs end, so that digests can omit the empty ones.
         for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
             for summary in try SQLiteLogs.summaries(in: scope, db) {
                 scopes[scope]?.set(summary: summary)

@@ -8,8 +8,8 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Stores what remains of a fork, in which an author signed two commits for one sequence number.
-/// The *evidence* is the signed headers that prove it, and the *loser* is the discarded commit.
+/// Stores what remains of a fork, in which an author signed two commits for one sequence number:
+/// the signed headers that prove it (the *evidence*), and the commit that lost.
 extension SQLiteChanges {
     /// Adds headers to a log's evidence. Only the first conflicting pair and the header with the
     /// highest sequence number are kept.

@@ -12,13 +12,12 @@ internal import MeshStore
 /// Row checksums cannot reveal these inconsistencies. A corrupt index entry hides a record, and a
 /// misplaced tree node makes two servers with equal records disagree for ever.
 ///
-/// The table `batch` holds commits, `damage` lists lost records, and `node` holds the trees.
-/// `beginning` and `log` repeat the signed header of a log's first and last commit. A record's
-/// `arrival` is its row ID, and its `gone` is NULL until the record is superseded.
+/// Commits are in the table `batch`. The signed headers of a log's first and last commit have
+/// second copies in the tables `beginning` and `log`.
 struct SQLiteInspection {
     /// A Merkle tree does not match its records.
     private(set) var areDigestsWrong = false
-    /// A stored range of deleted keys (a tombstone run), which lists skip, contains a live value.
+    /// A key with a value lies in one of the `DeletedRanges`, so key listings would skip it.
     private(set) var areRunsWrong = false
     /// Lost first and last commits of logs, which can be restored from `beginning` and `log`.
     private(set) var lostCommits: [LostCommit] = []
@@ -56,6 +55,7 @@ struct SQLiteInspection {
         let commits = try snapshot.commits(afterScrub: cursor, limit: limit).commits
         if !snapshot.corruptItems.isEmpty { try StructureCheck.check(table: "batch", db) }
         var isIndexSuspect = false
+        // The initialiser returns nil if the stored ranges are stale, and therefore unused.
         let hasRuns = try TombstoneBackfill(db) != nil
         for commit in commits {
             guard let key = try snapshot.caches.key(db, commit.header.log) else { continue }
@@ -78,7 +78,8 @@ struct SQLiteInspection {
     /// Whether each record of a commit is found in every index that it should be in.
     private static func isIndexed(_ target: InspectedCommit, _ db: Database) throws -> Bool {
         var found: Set<UInt64> = []
-        // SQLite reads indexed columns from the index, so join the table to compare them.
+        // Each record must be in the index by sequence number (`record_dot`), or known to be lost.
+        // SQLite reads indexed columns from the index, so join the table by row ID (`arrival`).
         let indexed = """
             SELECT r.sequence FROM record AS r INDEXED BY record_dot
             JOIN record AS t NOT INDEXED ON t.arrival = r.arrival
@@ -100,8 +101,10 @@ struct SQLiteInspection {
             found.contains(first + UInt64($0))
         }
         guard isComplete else { return false }
-        // Check the other indexes. The last clause finds a duplicate row, which arises if a record
-        // is fetched again while its entry in `record_dot` is lost.
+        // Look for a row with one of three faults:
+        // - It is live (`gone IS NULL`), but not in the index by key.
+        // - It is superseded, but not in the index by successor or in that by quota and age.
+        // - Its key has a row that `record_dot` lacks. Refetching such a record duplicates it.
         var isFound = true
         try db.each(
             """
@@ -314,7 +317,7 @@ struct SQLiteInspection {
         return true
     }
 
-    /// The stored hash of a tree node; nil if its row is corrupt.
+    /// Returns nil if the tree node's row is corrupt. The column `place` is its index in the level.
     private static func subtree(
         _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {

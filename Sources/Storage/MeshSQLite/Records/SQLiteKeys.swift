@@ -5,8 +5,8 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Lookups and scans by key. `gone IS NULL` selects the records that are not superseded, and
-/// `arrival` is a record's change feed position. A *run* is a stored range of deleted keys.
+/// Lookups and scans by key. They see only live records, which no other record has superseded
+/// (`gone IS NULL`). A key's *state* is the list of its live versions.
 extension SQLiteSnapshot {
     func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }
@@ -53,6 +53,7 @@ extension SQLiteSnapshot {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         var hasRuns: Bool?
         return try states(in: id, from: start, including: including, limit: limit) { key in
+            // The initialiser returns nil if the stored ranges of deleted keys are stale.
             if hasRuns == nil { hasRuns = try TombstoneBackfill(db) != nil }
             guard hasRuns == true else { return nil }
             return try TombstoneRuns(scope: id, db: db).run(containing: key)?.last
@@ -61,7 +62,8 @@ extension SQLiteSnapshot {
 
     /// Reads all versions of all keys in one pass over the index.
     ///
-    /// - Parameter skip: Given a key with a tombstone, returns the last key to leave out with it.
+    /// - Parameter endOfDeletedRange: Given a deleted key, returns the last of the consecutive
+    ///   deleted keys, after which the scan resumes. If it returns nil, nothing is skipped.
     private func states(
         in scope: Int64, from start: [UInt8], including: Bool, limit: Int,
         skip: ([UInt8]) throws -> [UInt8]?

@@ -6,13 +6,11 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Loads a `ReadSet`, the data that a transaction step has requested.
+/// Loads a `ReadSet`, the data that a transaction step has requested. That type documents each kind
+/// of read. SQLite runs in this process, so a loop of prepared statements needs no batching.
 ///
-/// SQLite runs in this process, so a loop of prepared statements needs no batching.
-///
-/// A *family* is one node's logs in one scope, a *loser* is the commit that lost when a log forked,
-/// and a *share* (column `undo`) is a quota for keeping superseded records. In the SQL, `life` is a
-/// writer generation, `gone` is when a record was superseded, and `damage` lists records to repair.
+/// A superseded record (`gone IS NOT NULL`) is kept for a while, in case its successor is revoked.
+/// It counts against a quota, its undo bucket (column `undo`).
 struct SQLiteLoader {
     private let snapshot: SQLiteSnapshot
     private let responses: IdempotencyTable
@@ -60,6 +58,7 @@ struct SQLiteLoader {
             let loser = try StoredLoser.read(name, snapshot.cipher, db: db)
             if loser.isKnown { loaded.losers[name] = loser.message?.presentOffsets ?? [] }
         }
+        // An inventory lists the commits of a revoked node that remain valid.
         try snapshot.addInventories(reads, &loaded)
         loaded.corruption = snapshot.corruptItems
         return loaded
@@ -170,6 +169,7 @@ struct SQLiteLoader {
         return all.values.sorted { $0.header.first < $1.header.first }
     }
 
+    /// The last sequence number of each of a node's logs. `life` is the writer generation.
     func logs(of node: NodeID) throws -> [LogName: UInt64] {
         let rows = try db.rows(
             """
@@ -255,7 +255,7 @@ struct SQLiteLoader {
         return all
     }
 
-    /// Live records, other than counter cells, whose signed commit is corrupt or lost.
+    /// Finds live records, other than counters, that the table `damage` lists for refetching.
     private func unproven(_ limit: Int) throws -> [ScopedVersion] {
         try snapshot.verifier.records(
             """

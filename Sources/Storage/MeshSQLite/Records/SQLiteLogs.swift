@@ -4,12 +4,16 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
 
-/// Queries for finding the logs that digests omit: those that have no live record and are listed in
-/// a summary, which is a commit that states where a server's earlier logs end.
+/// Queries for finding obsolete logs.
+///
+/// A node starts new logs with each reboot, and anti-entropy would have to compare ever more of
+/// them. So a *summary* records where the old logs end, and those without live records are left
+/// out.
 enum SQLiteLogs {
     /// The intact summaries of a scope.
     static func summaries(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
-        // Summaries have the highest generations (`life`), which are negative as signed integers.
+        // A summary is stored as a log of its own, under a reserved writer generation (`life`).
+        // These are the highest unsigned values, which SQLite sees as negative.
         try db.rows(
             """
             SELECT log.author FROM log JOIN author ON author.id = log.author

@@ -7,12 +7,9 @@ internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// Queries for the change feed, counts, forks and certificates. `Schema` explains the tables. In
-/// the SQL, `arrival` is a row's feed position, `gone` the position at which it was superseded,
-/// `undo` the retention quota that it then counts towards, and `life` a writer generation. The
-/// table `notice` lists removals, `loser` the commits discarded in forks, and `damage` lost
-/// records.
+/// Queries for the change feed, counts, forks and certificates. `Schema` explains the tables.
 extension SQLiteSnapshot {
+    /// Merges live records (`gone IS NULL`) and removals (`notice`) by feed position (`arrival`).
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
         var page = FeedPage(after: position, limit: limit)
         try page.read(
@@ -70,6 +67,7 @@ extension SQLiteSnapshot {
         return found ?? (nil, 0)
     }
 
+    /// Returns nil unless a cursor is still valid. An epoch is one process's part of the feed.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
             (name: $0.bytes(0), start: $0.sequence(1))
@@ -85,6 +83,8 @@ extension SQLiteSnapshot {
     /// Whether any row has this feed position. If none has, the cursor may belong to a history that
     /// was lost when the host was restored from a snapshot.
     private func hasRow(_ position: FeedPosition) throws -> Bool {
+        // Superseding a record also takes a position, which is stored in `gone`. Its only index is
+        // on (`undo`, `gone`), so the recursion lists the distinct `undo` values for a skip scan.
         let number = SQLValue.sequence(position.column)
         return try db.first(
             """
@@ -99,6 +99,8 @@ extension SQLiteSnapshot {
         ) { _ in true } ?? false
     }
 
+    /// How many records each scope has ever had: the total length of its logs. The lengths of
+    /// deleted logs come from summaries, which record where those logs ended.
     func knownCounts() throws -> [Scope: UInt64] {
         var ends: [Int64: [Dot]] = [:]
         try db.each(
@@ -124,6 +126,7 @@ extension SQLiteSnapshot {
         return try LiveCounts.live(in: id, db)
     }
 
+    /// How many records must be refetched from peers because of corruption.
     func holeCount(in scope: Scope?) throws -> Int {
         guard let scope else {
             return try db.first("SELECT count(*) FROM damage") { Int($0.int(0)) } ?? 0
@@ -134,6 +137,7 @@ extension SQLiteSnapshot {
         } ?? 0
     }
 
+    /// The logs with signed proof of their length, or of a fork (two commits at one position).
     func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
         let id = try scope.map { try caches.scopeID(db, $0) ?? 0 }
         return try db.rows(

@@ -20,6 +20,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package let notifier: CommitNotifier = CommitNotifier()
     package let readers = ReaderPool(count: 8)
     private let pool: DatabasePool
+    /// A placeholder file that is shrunk if the database cannot open on a full disk.
     private let ballast: Ballast
     private let monitor: PageMonitor
     private let trust: TrustDirectory
@@ -34,6 +35,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var changes: SQLiteChanges?
         /// A lease that could not be saved at startup. The next transaction saves it.
         var unsaved: WriterLease?
+        /// Refuses application records when the disk is nearly full, so that deletion still works.
         var reserve: SpaceReserve?
         /// The number of the current lease. No other process can take it.
         var lease: UInt64?
@@ -54,7 +56,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
             monitor.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
             pool = try ballast.opening {
-                // Tasks, long API reads, and the remaining threads need four connections each.
+                // Allow four readers each for Swift tasks, for long API reads and for other
+                // threads.
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
@@ -66,7 +69,6 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         } catch { throw StoreError(translating: error) }
     }
 
-    /// Makes the next transaction measure the free space.
     func invalidateFreeSpace() { writer.withLock { $0.reserve?.invalidate() } }
 
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
@@ -217,6 +219,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
+    /// Runs one step of a scrub, repairs what it can locally, and returns the other corruption.
     package func inspect(
         after cursor: ScrubCursor, limit: Int
     ) throws -> (damage: Set<CorruptItem>, isRepaired: Bool) {
@@ -245,7 +248,6 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// Evicts unused pages from SQLite's caches, without waiting.
     package func evictPages() { pool.releaseMemory() }
 
-    /// How many page reads have failed their checksum.
     package var corruptPageCount: Int { monitor.failureCount }
 
     package var diskCalls: DiskCalls { monitor.calls }

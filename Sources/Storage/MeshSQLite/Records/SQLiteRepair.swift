@@ -9,8 +9,8 @@ internal import MeshSQL
 /// derived from other rows: Merkle trees, and a log's first and last commit. Corrupt SQLite pages
 /// are handled by `DatabaseRebuild` instead.
 ///
-/// The table `damage` lists the sequence numbers to refetch. Each is either a *hole*, whose record
-/// is lost, or *unproven*: the record exists, but its commit's Merkle proof must be refetched.
+/// The table `damage` lists the records to refetch. Each is either missing, or *unsigned*: the
+/// record exists, but its signed commit or its Merkle proof is lost.
 ///
 /// The table `batch` holds commits, `beginning` a copy of each log's first header, `node` the
 /// Merkle tree nodes, and `dirty` the leaves to rehash. A record is live if `gone` is NULL.
@@ -71,7 +71,7 @@ enum SQLiteRepair {
             .sequence(range.upperBound))
     }
 
-    /// Removes a range from `damage`, both its holes and its unproven records.
+    /// Removes a range from `damage`, both its missing and its unsigned records.
     static func clearHoles(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",

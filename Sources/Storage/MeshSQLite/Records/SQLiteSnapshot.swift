@@ -18,6 +18,7 @@ final class SQLiteSnapshot: RecordSnapshot {
     let trust: TrustDirectory
     let mesh: MeshID
     let cipher: RowCipher
+    /// Caches the lists of revoked nodes' commits that remain valid.
     var inventories: InventoryCache { trust.inventories }
     let digests: SQLiteDigests
     let verifier: RowVerifier

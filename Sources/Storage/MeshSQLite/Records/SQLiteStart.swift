@@ -5,9 +5,11 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Reads the state that the previous process left, and records the new process's lease (its
-/// exclusive right to write). In the tables, `life` is the writer generation, `arrival` is the last
-/// position of the change feed, and an epoch is one process's part of that feed.
+/// Reads the state that the previous process left, and records the start of this one.
+///
+/// The table `meta` holds four values for this. `lease` counts the starts. `life` is the writer
+/// generation, which selects the logs that the node appends to. `incarnation` identifies the
+/// process in SWIM membership. `epoch` identifies its part of the change feed.
 enum SQLiteStart {
     static func nextLease(
         _ db: Database, _ start: (StoredStart?) -> StartDecision
@@ -54,6 +56,7 @@ enum SQLiteStart {
         if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
             throw StoreError.otherNode
         }
+        // Its progress is tagged with `lease` and `incarnation`, so save it again once they change.
         let backfill = try TombstoneBackfill(db) ?? TombstoneBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
@@ -79,8 +82,10 @@ enum SQLiteStart {
             .sequence(lease.feed.column))
     }
 
-    /// Converts the idempotency entries of increments from release 2662e05, which are named `NAME
-    /// SCOPE KEY`, to names with a hashed key. Returns whether there were any.
+    /// Hashes the counter keys in idempotency entries, and returns whether it found any.
+    ///
+    /// An old build (2662e05) named an increment's entry `NAME SCOPE KEY`, which would outlive the
+    /// key's erasure. The prefix is `+` if this server applied it, and `~` if another did.
     static func hashCounterKeys(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {

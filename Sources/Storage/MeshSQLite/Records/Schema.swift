@@ -5,16 +5,22 @@ internal import MeshStore
 
 /// The tables, and the connection settings. A write changes all its tables in one transaction.
 ///
-/// - `record` is ordered by `arrival`, the feed position. A live row has no `gone`. Any other was
-///   superseded at that position by the record in `by_…`, and is retained so that a revocation or
-///   a fork can restore it. `undo` names the quota that such a row counts against.
-/// - `batch` holds commits and `log` the heads of logs. `beginning` repeats each log's first
-///   commit, without which no peer accepts the rest.
+/// - `scope` and `author` assign the row IDs that together identify a log. An author is a server
+///   (`node`) in one writer generation (`life`).
+/// - `record` is ordered by `arrival`, the change feed position. An overwritten record is kept in
+///   case its successor is revoked or loses a fork. Only such a row has `gone` (the feed position
+///   of the overwrite), `undo` (the quota that retains it) and `by_…` (its successor).
+/// - `notice` holds the feed entries of removals, and `epoch` where each process's feed starts.
+/// - `batch` holds signed commits. Its `parity` can restore the lost hash of a record.
+/// - `log` holds each log's last sequence number, and its last commit's header and hash (`head`).
+/// - `beginning` repeats each log's first header, without which no peer accepts the rest.
 /// - `node` and `root` hold the Merkle trees, and `dirty` the leaves whose hashes are outdated.
 ///   `place` is a tree node's index within its level.
-/// - `damage` lists the sequence numbers that digests omit until they are refetched.
-/// - `notice` holds the feed entries of removals, and `loser` the losing commits of forks.
-/// - The column `life` is a writer generation, and `sum` is the row's `RowChecksum`.
+/// - `damage` lists the records to refetch from peers after corruption.
+/// - If an author signs two conflicting commits (a fork), `evidence` holds their headers, and
+///   `loser` the discarded commit.
+///
+/// `sum` is always the row's checksum. In `loser` and `revocation`, `name` is a hash.
 enum Schema {
     /// The version that `tables` creates. Later versions are steps in `SchemaHistory`.
     static let baseline = 12

@@ -8,6 +8,9 @@ internal import MeshRules
 ///
 /// Most writes leave one live version, at consecutive sequence numbers. Their receipts are
 /// run-length encoded; otherwise an import of a million rows would store 100 MB of them.
+///
+/// Each item starts with a `Flag` byte and a count. A run continues with its first dot (version
+/// ID). A single receipt continues with the key's live dots, and then the flagged optional fields.
 enum StoredReceipts {
     private enum Flag {
         static let isNew: UInt8 = 1
@@ -15,7 +18,8 @@ enum StoredReceipts {
         static let isRun: UInt8 = 4
         static let hasValue: UInt8 = 8
         static let hasTag: UInt8 = 16
-        /// Introduces a `RequestTrace` (data for recognising retries), which precedes the receipts.
+        /// Introduces an optional prefix for recognising retries: the request's fingerprint, the
+        /// time of its first attempt, and the log positions of its attempts ("marks" in errors).
         static let isTrace: UInt8 = 32
         static let hasNumber: UInt8 = 64
         static let optionalFields: UInt8 = hasValue | hasTag | hasNumber
@@ -83,7 +87,6 @@ enum StoredReceipts {
         return writer.bytes
     }
 
-    /// - Throws: if the bytes are corrupt.
     static func decode(
         _ bytes: [UInt8]
     ) throws(WireError) -> (receipts: [Receipt], trace: RequestTrace?) {

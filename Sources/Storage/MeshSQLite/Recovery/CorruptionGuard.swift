@@ -50,7 +50,7 @@ final class CorruptionGuard: Sendable {
         }
     }
 
-    /// Call before SQLite may empty or remove the log, and `markLog` afterwards.
+    /// Call before SQLite may empty or remove the log, and `createWALMarker` afterwards.
     func unmarkLog() throws {
         try isLogMarked.withLock {
             $0 = false

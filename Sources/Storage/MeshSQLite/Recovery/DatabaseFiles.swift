@@ -23,7 +23,7 @@ struct DatabaseFiles {
     var journal: String { database + Self.journalSuffix }
     private var quarantine: String { DataDirectory.folder(of: database) + "/corrupt.sqlite" }
 
-    /// Whether a database was ever created here. The notes file is created right after it.
+    /// Whether a database was ever created here. The local state file is created next.
     var wasCreated: Bool { size(of: database) > 0 || disk.exists(database + "-notes") }
 
     var logSize: Int { size(of: database + "-wal") }

@@ -17,7 +17,6 @@ struct DatabaseRebuild {
         var hasLogHeads = false
     }
 
-    /// How many corrupt items one transaction repairs.
     private static let repairBatch = 1024
 
     let target: String
@@ -64,7 +63,7 @@ struct DatabaseRebuild {
         try tables.supersedeStaleVersions()
         let corruptItems = try tables.markGaps(corruptRecords: rows.corruptRecords)
         try tables.resetDerivedState()
-        // A salvaged row may be older than the last receipt number that was issued.
+        // The salvaged state of the serial number allocator may be stale, and would repeat numbers.
         try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
         return (expected, corruptItems)
     }
@@ -79,7 +78,8 @@ struct DatabaseRebuild {
             records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
             cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
-        // The first and last commit of each log are stored twice. This restores a lost copy.
+        // Each log's first and last commit header is stored twice. A scrub of zero commits only
+        // checks those, and restores a lost copy. It runs before and after the other repairs.
         _ = try records.inspect(after: .beginning, limit: 0)
         for start in stride(from: 0, to: corruptItems.count, by: Self.repairBatch) {
             store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairBatch)))
@@ -93,6 +93,9 @@ struct DatabaseRebuild {
         return store.reader.statistics.counts
     }
 
+    /// Estimates each scope's loss from two numbers. `missingLive` is how far its live records fall
+    /// short of the old database's count. `gapLength` counts the sequence numbers without a record.
+    /// It is only an upper bound, because superseded records are also dropped on purpose.
     private func measure(
         _ db: Database, against expected: Expectation, into report: inout RecoveryReport
     ) throws {

@@ -6,8 +6,10 @@ internal import MeshRules
 internal import MeshStore
 internal import Synchronization
 
-/// Stores the reports of recent database rebuilds in a file, so that a restart hides no loss. It
-/// updates them during the refill, in which peers resend the records that a rebuild could not save.
+/// Stores the reports of recent database rebuilds in a file, so that a restart hides no loss.
+///
+/// A rebuild can leave *gaps* in this server's own logs: sequence numbers without a record. Each
+/// counts as a possibly lost write. The reports shrink as peers resend records (the *refill*).
 final class RecoveryJournal: RecoveryStatus {
     private struct Summary {
         var reports: [RecoveryReport] = []
@@ -21,7 +23,7 @@ final class RecoveryJournal: RecoveryStatus {
     private let node: NodeID
     /// Held while the file is written, so that concurrent changes are not lost.
     private let reports: Mutex<[RecoveryReport]>
-    /// What requests need of the reports. Reading it never waits for the disk.
+    /// A copy for API requests, which must not wait for the disk.
     private let summary = Mutex(Summary())
     private let isUnreadable: Bool
 
@@ -65,14 +67,14 @@ final class RecoveryJournal: RecoveryStatus {
     func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws {
         guard missing.ownWrites[log] != nil else { return }
         try updateGaps(in: { $0 == log.scope }) { gaps in
+            // `life` is the file's name for the writer generation, which identifies the log.
             guard gaps.life == log.author.generation.value else { return }
             gaps.sentAfter = min(gaps.sentAfter ?? .max, sequence)
         }
     }
 
-    /// A gap is a range of this server's log (of the writer generation `life`) without records.
-    /// This stops counting a gap as lost if a peer had received that range and now agrees on the
-    /// scope. The range then held only superseded records, which peers do not resend.
+    /// Call when anti-entropy finds scopes equal to a peer's. If that peer received a gap's range
+    /// before the rebuild, the gap held only superseded records and no longer counts as lost.
     func noteAgreement(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
         try updateGaps(in: isEqual) { $0.dropReplicated() }

@@ -8,16 +8,19 @@ internal import MeshStore
 /// What one rebuild of a corrupt database saved and what it may have lost. The rebuild is followed
 /// by a refill, in which peers resend the records that are missing.
 struct RecoveryReport: Codable, Equatable, Sendable {
-    /// Sequence numbers without a record in this server's log of the writer generation `life`.
+    /// The sequence numbers without a record in one of this server's own logs.
     struct LogGaps: Codable, Equatable {
+        /// The log's writer generation, under its name in the JSON file.
         let life: UInt64
         var ranges: [ClosedRange<UInt64>]
         /// Since the rebuild, peers were sent only records after this sequence number; nil if they
         /// were sent none.
         var sentAfter: UInt64?
 
-        /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one: that peer
-        /// must have received the earlier part before the rebuild, so nothing in that part is lost.
+        /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one.
+        ///
+        /// Suppose that the gaps are 3...4 and 8...9, and the peer needed only records after 6. It
+        /// already had the log up to 6, so it would have returned 3 and 4 if they were live.
         mutating func dropReplicated() {
             let replicated = sentAfter ?? .max
             ranges = ranges.filter { $0.upperBound > replicated }
@@ -25,7 +28,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// A scope that was not salvaged completely.
+    /// A scope (a namespace's unit of replication) that was not salvaged completely.
     struct Shortfall: Codable, Equatable {
         let scope: String
         /// An upper bound on the live records that were not salvaged.
@@ -120,8 +123,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// Returns the gaps after the last record that a peer has resent. Logs replicate in order, so
-    /// the records in earlier gaps were superseded, not lost.
+    /// Logs replicate in order, so gaps before a resent record were superseded, not lost.
     private static func unreturned(
         _ gaps: [ClosedRange<UInt64>], of log: LogName, in snapshot: any RecordSnapshot
     ) throws -> [ClosedRange<UInt64>] {

@@ -11,15 +11,13 @@ internal import MeshTrust
 ///
 /// Rows are recognised by their column types and checksums, so neither the file header nor any
 /// B-tree needs to be intact. Indexes, digests and feed state are derived and are not copied.
-/// Column numbers follow `Schema`, where `batch` holds commits and `beginning` each log's first.
 struct RowSalvage {
     private let db: Database
     private let root: RootDocument
     private let cipher: RowCipher
-    /// Records whose hash is intact but whose content is not. The hash still proves the other
-    /// records of the same commit.
+    /// Records with corrupt content but an intact hash. They are copied, because the Merkle proof
+    /// of their commit needs that hash to verify its other records.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
-    /// Whether older versions of some pages were read.
     private(set) var usedFallback = false
 
     init(from image: DatabaseImage, into db: Database, root: RootDocument, cipher: RowCipher) throws
@@ -44,7 +42,8 @@ struct RowSalvage {
     }
 
     private mutating func copy(_ row: RawRow) throws {
-        // A shape has one letter per column: rowid, integer, text, blob or null.
+        // The column types identify a table of `Schema`, with one letter each for rowid, integer,
+        // text, blob and null. For example, "rti" is `scope(id, name, sum)`.
         switch row.shape {
         case "riiitbbinnnni", "riiitbbiiiiii": try copyRecord(row)
         case "iiiibbbbi": try copyCommit(row)
@@ -70,6 +69,8 @@ struct RowSalvage {
         }
     }
 
+    /// Tables without row checksums: logs' first headers, proofs of forks, commits that lost a
+    /// fork, and responses for retries.
     private static let tablesVerifiedByPage = [
         "iibb": "beginning", "riiibb": "evidence",
         "rbbb": "loser", "rbbn": "loser", "rtbb": "idempotency",
@@ -85,6 +86,8 @@ struct RowSalvage {
         try insert(values, into: "certificate")
     }
 
+    /// Columns: 0 feed position, 1 and 2 log, 3 sequence number, 4 key, 5 hash, 6 record, 7 merge
+    /// kind, 8 to 11 how it was superseded (NULL if live), 12 checksum.
     private mutating func copyRecord(_ row: RawRow) throws {
         let bytes = cipher.decrypted(row.bytes(6))
         let hash = Record.id(of: bytes, in: root.meshID)
@@ -126,6 +129,7 @@ struct RowSalvage {
         }
         try insert(row.values, into: "batch")
         try restoreNames(of: key, from: header)
+        // A log's first header and its signature are stored twice.
         if header.first == 1 { try insert([0, 1, 4, 5].map { row.values[$0] }, into: "beginning") }
     }
 

@@ -9,7 +9,7 @@ internal import MeshStore
 /// Restores the invariants between tables after `RowSalvage` has copied rows one by one.
 ///
 /// In the SQL, `batch` holds the signed commits, `frontier` is a log's last sequence number, and
-/// `gone` is set once a record is superseded. A record that no commit covers is *unproven*.
+/// `gone` is set once a record is superseded. A record that no commit covers is *unsigned*.
 struct SalvagedTables {
     private let snapshot: SQLiteSnapshot
     private let changes: SQLiteChanges

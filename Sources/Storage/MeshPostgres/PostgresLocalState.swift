@@ -5,16 +5,16 @@ internal import MeshCrypto
 internal import MeshStore
 internal import Synchronization
 
-/// Stores a node's notes (its unreplicated key-value state) where a standby finds them.
+/// Stores a node's unreplicated key-value state in the table `note`, where a standby finds it.
 ///
-/// They include other servers' encryption keys and the mesh secret, so every value is encrypted
+/// It includes other servers' encryption keys and the mesh secret, so every value is encrypted
 /// with a key derived from the node key, which the database never sees.
 final class PostgresNotes: NoteStore {
     typealias Note = (name: [UInt8], value: [UInt8])
 
     private let lease: Lease
     private let cipher: NoteCipher
-    /// Notes that are known to exist. This saves a write for every known node at startup.
+    /// Rows that are known to exist. This saves a write for every known node at startup.
     private let existing = Mutex<[NoteKind: Set<[UInt8]>]>([:])
 
     init(_ lease: Lease, cipher: NoteCipher) { (self.lease, self.cipher) = (lease, cipher) }
@@ -107,14 +107,14 @@ final class PostgresNotes: NoteStore {
     func close() {}
 }
 
-/// Encrypts notes. The plaintext starts with a hash of the kind and the name, which binds a value
+/// Encrypts rows. The plaintext starts with a hash of the kind and the name, which binds a value
 /// to its row.
 final class NoteCipher: Sendable {
     private let cipher: StorageCipher
     private let warn: @Sendable (String) -> Void
     private let warnedKinds: Mutex<Set<NoteKind>> = Mutex([])
 
-    /// - Parameter warn: Called once for each kind that has unreadable notes.
+    /// - Parameter warn: Called once for each kind that has unreadable rows.
     init(nodeKey: SigningKey, warn: @escaping @Sendable (String) -> Void) {
         self.warn = warn
         cipher = StorageCipher(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
@@ -128,7 +128,7 @@ final class NoteCipher: Sendable {
         cipher.encrypt(Self.label(kind, note.name) + note.value)
     }
 
-    /// The readable notes of a kind, by name.
+    /// The readable rows of a kind, by name.
     func read(
         _ kind: NoteKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
     ) throws -> [PostgresNotes.Note] {

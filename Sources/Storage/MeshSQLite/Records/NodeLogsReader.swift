@@ -5,17 +5,19 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Reads and caches the heads of a log family: the logs of one node in one scope, one for each
-/// writer generation (`life` in SQL). One query reads the intact logs; the rest are read singly.
+/// Reads and caches where each of a node's logs in one scope ends (its *head*).
 ///
-/// A *head* describes where a log ends. The table `batch` holds commits, `damage` marks lost
-/// records (*holes*), and `evidence` holds signed headers that prove a fork or a log's length.
+/// A node starts a new log with each writer generation (`life` in SQL), so it may have many. One
+/// query reads all ordinary logs. A log is read separately if it has corrupt rows, or rows in the
+/// table `evidence`, which holds signed proof of a fork or of the log's length.
 struct FamilyReader {
     let snapshot: SQLiteSnapshot
     let name: LogFamilyID
 
     private var db: Database { snapshot.db }
 
+    /// Columns 2 to 6 are the head. 7 to 12 are the first commit, which lists the earlier logs that
+    /// this one continues. 13 is whether any record must be refetched. Each `sum` is a checksum.
     private static let columns = """
         SELECT author.id, life, frontier, log.header, log.signature, head, log.sum,
         last, batch.header, batch.signature, proof, parity, batch.sum,
@@ -74,11 +76,10 @@ struct FamilyReader {
         return hasFewerLogs == true ? Self.byLogs : Self.byGenerations
     }
 
-    /// Returns nil if the log has a hole, or if its head or its first commit is missing or corrupt.
+    /// Returns nil if the head, the first commit or a record is missing or corrupt.
     private func intactHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
         -> LogHead?
     {
-        // Columns 2 to 6 are the head, 7 to 12 the first commit, and 13 is whether there is a hole.
         guard row.int(13) == 0, !row.isNull(7), Checksums.isIntactHead(key, row, from: 2) else {
             return nil
         }
@@ -93,7 +94,7 @@ struct FamilyReader {
             frontier: row.sequence(2), id: row.fixed(5) ?? .zero, inherits: first.inherits)
     }
 
-    /// Reads one log, and notes its corrupt rows. Nil if it has neither a head nor evidence.
+    /// Reads one log, and reports its corrupt rows. Nil if it has neither a head nor evidence.
     private func head(of generation: WriterGeneration) throws -> LogHead? {
         let log = log(of: generation)
         guard let key = try snapshot.caches.key(db, log) else { return nil }

@@ -5,7 +5,7 @@ internal import Glibc
 internal import MeshSQL
 internal import MeshStore
 
-/// Opens the SQLite file of the notes (unreplicated key-value state), and replaces a corrupt one.
+/// Opens the SQLite file of the unreplicated key-value state (`note`), and replaces a corrupt one.
 struct NotesFile {
     let path: String
     let disk: any DatabaseDisk
@@ -33,18 +33,18 @@ struct NotesFile {
         }
     }
 
-    /// Opens the file on a read-only disk. If it cannot be read there, every note is absent.
+    /// Opens the file on a read-only disk. If it cannot be read there, the state is empty.
     func openReadOnly() throws -> DatabasePool {
-        // The server must start and serve its records without the notes.
+        // The server must start and serve its records without the state.
         let file: DatabasePool? = try? DatabasePool(path: path, options: Self.readOnly)
         return try file ?? DatabasePool(path: Database.inMemory, options: Self.readOnly)
     }
 
     private static let readOnly = Database.Options(isReadOnly: true)
 
-    /// Returns the corrupt file if it opens. Otherwise every note is absent, and writes fail.
+    /// Returns the corrupt file if it opens. Otherwise the state is empty, and writes fail.
     private func unreplaced() throws -> DatabasePool {
-        // The failure has been reported, and the server must serve its records without the notes.
+        // The failure has been reported, and the server must serve its records without the state.
         if disk.size(of: path) != nil, let pool = try? Self.connect(to: path) { return pool }
         return try DatabasePool(path: Database.inMemory, options: Self.readOnly)
     }
@@ -125,7 +125,7 @@ struct NotesFile {
                 try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
             }
         } catch  where StoreError(translating: error) == .diskFull {
-            // Existing notes stay readable on a full disk.
+            // Existing rows stay readable on a full disk.
         }
         return pool
     }

@@ -4,9 +4,8 @@ internal import MeshCore
 internal import MeshRules
 internal import MeshStore
 
-/// Caches log heads by family: the logs of one node in one scope, one per writer generation.
-///
-/// A family gains a log with every reboot, so a change invalidates only the log that it touches.
+/// Caches the heads of each node's logs in each scope. A node gains a log (a writer generation)
+/// with every reboot, so a change invalidates only the log that it touches.
 struct FamilyCache {
     private struct Entry {
         var family: LogFamily
@@ -15,15 +14,14 @@ struct FamilyCache {
 
     private var entries: [LogFamilyID: Entry] = [:]
 
-    /// Returns nil unless the family is cached and none of its logs is stale.
+    /// Returns nil unless the node's logs are cached and none of them is stale.
     func current(_ name: LogFamilyID) -> LogFamily? {
         entries[name].flatMap { $0.stale.isEmpty ? $0.family : nil }
     }
 
-    /// The logs that have to be read again; nil if the family is not cached.
+    /// The logs that have to be read again; nil if the node's logs are not cached.
     func staleGenerations(of name: LogFamilyID) -> Set<WriterGeneration>? { entries[name]?.stale }
 
-    /// Replaces the stale logs of a cached family, and returns it.
     mutating func refresh(_ name: LogFamilyID, with heads: [WriterGeneration: LogHead?])
         -> LogFamily?
     {

@@ -2,12 +2,12 @@
 
 internal import MeshSQL
 
-/// Stores *runs*: ranges of consecutive deleted keys, which a key listing skips in one seek. A key
-/// is deleted if all its live records (not superseded, so `gone IS NULL`) are tombstones.
+/// Stores ranges of consecutive deleted keys, which a key listing skips in one seek. A key is
+/// deleted if all its live records (not superseded, so `gone IS NULL`) are tombstones.
 ///
-/// A run never covers a key that holds a value, and it starts and ends at keys that exist. A
-/// missing run only costs time, so the table is derived data outside the schema version: an older
-/// release ignores it, and `TombstoneBackfill` refills it afterwards.
+/// A range never covers a key that holds a value, and it starts and ends at keys that exist. A
+/// missing range only costs time, so the table is derived data outside the schema version: an older
+/// release ignores it, and `DeletedRangeBackfill` refills it afterwards.
 struct TombstoneRuns {
     struct Run {
         let first: [UInt8]
@@ -47,7 +47,7 @@ struct TombstoneRuns {
         }.flatMap(\.self)
     }
 
-    /// Rewrites the runs between the two neighbours of a key that has changed.
+    /// Rewrites the ranges between the two neighbours of a key that has changed.
     ///
     /// Several changed keys may be updated in any order, once all their records are written.
     func update(_ key: [UInt8], holding content: Content) throws {

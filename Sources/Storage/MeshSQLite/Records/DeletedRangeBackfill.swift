@@ -4,15 +4,13 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
 
-/// Fills `TombstoneRuns`, the stored ranges of deleted keys, from records that an older release or
-/// a rebuild wrote without updating that table.
+/// Fills `DeletedRanges`, the table that lets key listings skip deleted keys, in the background.
 ///
-/// The saved progress is tagged with the numbers that identify this start of the server (`lease`
-/// and `incarnation`). An older release changes those numbers but not the tag, so a mismatch shows
-/// that the table is stale.
+/// The table goes stale if a rebuild or an older release writes records without updating it. To
+/// detect this, the saved progress is tagged with two numbers that every start changes (`lease` and
+/// `incarnation`). This release renews the tag as it starts, and an older one leaves a mismatch.
 struct TombstoneBackfill {
     private static let name = "tombstone runs"
-    /// Records that one transaction examines.
     private static let stepRows = 1024
 
     /// The feed positions (column `arrival`) left to examine: above `after`, up to `through`.
@@ -40,7 +38,6 @@ struct TombstoneBackfill {
 
     var isFinished: Bool { after >= through }
 
-    /// Stores the progress, tagged with the current start of the server.
     func save(_ db: Database) throws {
         var writer = WireWriter()
         writer.u64(after)
@@ -48,6 +45,7 @@ struct TombstoneBackfill {
         try Meta.set(db, Self.name, value: writer.bytes + Self.currentStart(db))
     }
 
+    /// Adds the live (`gone IS NULL`) tombstones among the next rows, except in append-only logs.
     mutating func advance(_ changes: SQLiteChanges, _ db: Database) throws {
         var count = 0
         try db.each(

@@ -3,15 +3,16 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Holds the newest values of log heads (`log`) and record counts (`tally`) while a long snapshot
-/// is open.
+/// Keeps updates of hot rows fast while a long snapshot, such as that of `pg_dump`, is open.
 ///
-/// During such a snapshot PostgreSQL keeps every version of a row, and each update has to visit
-/// them all, so updates get ever slower. The new value therefore goes into an *entry*: a row of the
-/// metadata table `mark` whose name ends in the ID of the writing transaction. A backward index
-/// scan meets its current version first. A row of `log` or `tally` has at most one entry.
+/// PostgreSQL then keeps every version of a row, and an update by primary key has to visit them
+/// all. Almost every commit updates a log's head (table `log`) and a record count (table `tally`).
+/// So each such row gets an *entry* in the key-value table `mark`, which holds its newest value. An
+/// update renames the entry to end in the writer's transaction ID. The current version thus sorts
+/// last, and a descending index scan finds it without visiting the dead ones.
 ///
-/// The metadata row `overlay` holds the prefix of all entries. Without it there are none.
+/// The row `overlay` of `mark` holds the name prefix of all entries. Without it there are none. In
+/// all SQL fragments, `r` is a hot row, `o` is its entry, and `c` holds the values to write.
 struct Overlay {
     /// Added to `lease_seconds` while an overlay exists. A standby of release 0.2.0 would ignore
     /// the overlay and read outdated rows, so the huge lease keeps it from taking over.
@@ -42,7 +43,7 @@ struct Overlay {
         """
     }
 
-    /// The number with which the value of the entry `o` starts.
+    /// Decodes the first 8 bytes of the entry `o`: a log's frontier, or a change in a count.
     private var number: SQL { "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint" }
 
     /// The table `log` with the overlay applied. Callers must filter it by store. An entry's value
@@ -127,7 +128,7 @@ struct Overlay {
             """)
     }
 
-    /// - Parameter batch: Rows with the columns of `log` from `number` to `head`.
+    /// - Parameter inputRows: Rows with the columns of `log` from `number` to `head`.
     func setHeads(_ batch: SQL) -> SQL {
         upsert(
             "\(batch) r(number, frontier, scope, author, header, signature, head)", key: logKey,
@@ -135,7 +136,7 @@ struct Overlay {
             newRow: "number, frontier, scope, author, header, signature, head")
     }
 
-    /// - Parameter batch: Rows of a difference and a scope.
+    /// - Parameter inputRows: Rows of a difference and a scope.
     func addToLiveCounts(_ batch: SQL) -> SQL {
         upsert(
             "\(batch) r(difference, scope)", key: liveCountKey,

@@ -7,7 +7,8 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// The rows that make up a query's page, among the records that a scan has read so far.
+/// Builds the page of a query that is answered by scanning records instead of an index. The scan
+/// adds records in batches, and only the best matches so far are kept.
 ///
 /// The rows are kept in an in-memory database with the schema of an index. The same SQL filters and
 /// sorts both, so a scan cannot disagree with an index about types, collation or page tokens.
@@ -27,7 +28,8 @@ struct Shortlist: Sendable {
     /// The key of the row after the page, once there is one.
     private(set) var lastKey: [UInt8]?
 
-    /// - Parameter declared: supplies the types of fields and the locale.
+    /// - Parameter declared: The namespace's index, if any, which supplies field types and locale.
+    /// - Parameter audience: Which sites replicate the namespace.
     init(for query: Query, declared: IndexDefinition?, audience: String) throws {
         let paths: Set<FieldPath> = Set(query.uses.map(\.path).filter { !$0.isBuiltIn })
         guard paths.count <= IndexDefinition.fieldsMax else {
@@ -88,6 +90,7 @@ struct Shortlist: Sendable {
     private func insert(_ records: [(scope: Scope, state: KeyState)], into db: Database) throws {
         var writer = IndexWriter(tables, db)
         for (scope, state) in records {
+            // In an append-only namespace, a key can have several records. Each gets a row.
             for (entry, version) in state.listed.enumerated()
             where try search.matches(key: state.key, body: version.record.body) {
                 var extract: ExtractedFields = tables.extractor.extract(version.record.body)
@@ -121,6 +124,7 @@ struct Shortlist: Sendable {
         try db.run("DELETE FROM kept")
         for row in rows { try db.run("INSERT INTO kept VALUES(?)", row[0]) }
         try db.run("DELETE FROM \(tables.rows) WHERE id NOT IN kept")
+        // These tables hold the items of the deleted records' JSON lists.
         for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
             try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
         }

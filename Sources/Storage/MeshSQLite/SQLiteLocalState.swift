@@ -4,7 +4,7 @@ internal import CSQLite
 internal import MeshSQL
 package import MeshStore
 
-/// Stores a node's notes (its unreplicated key-value state) in an SQLite file of their own.
+/// Stores a node's unreplicated key-value state in the table `note` of a separate SQLite file.
 package final class SQLiteNotes: NoteStore {
     private let pool: DatabasePool
     /// Why a corrupt file could not be replaced.
