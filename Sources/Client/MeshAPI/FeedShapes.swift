@@ -102,7 +102,7 @@ public struct FeedPage: Codable, Sendable, SnakeCaseKeyed {
     public var progress: FeedProgressUpdate
     /// Whether the server had no further event when it read this page.
     public var caughtUp: Bool
-    /// The sites that are left out because their partition is unavailable; nil if none is.
+    /// The sites that are left out because their shard is unavailable; nil if none is.
     public var missing: [MissingRange]?
     /// By scope, how many log entries this page skips because they expired before they were read.
     /// The counts include keys outside the prefix. It is nil if there are none.

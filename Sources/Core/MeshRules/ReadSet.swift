@@ -21,9 +21,9 @@ package struct KeyName: Hashable, Sendable {
 /// The stored commits of a revoked node's log that the revocation does not list as valid.
 package struct UnlistedCommits: Sendable {
     package let commits: [CommitHeader]
-    /// The log's last header, if it is unlisted.
+    /// The log's last header, if it is revoked too.
     package let end: CommitHeader?
-    /// The log's stored proofs of a fork or its length, less the unlisted ones; nil if unchanged.
+    /// What remains of the headers that prove the log's length or a fork; nil if none is revoked.
     package let evidence: [SignedHeader]?
 
     package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]?) {
@@ -69,17 +69,16 @@ package enum CorruptItem: Hashable, Sendable {
 /// The reads that a transaction needs next, batched so that they take one database round trip.
 ///
 /// A record is *live* until another supersedes it. It is then retained for a while, so that it can
-/// be restored if its successor is revoked. An *undo share* is the quota for the retained records
-/// of one author that one node has superseded. A *family* is one node's logs in one scope. A log
-/// *forks* if two commits have the same sequence numbers; the *loser* has the higher hash.
+/// be restored if its successor is revoked. To limit that storage fairly, superseded records are
+/// counted in *undo buckets*, by their author and the node that superseded them.
 package struct ReadSet: Sendable {
     /// Live versions of keys.
     package var keys: Set<KeyName> = []
-    /// Log heads. The store adds those of all nodes that the versions of `keys` refer to.
+    /// The heads of all logs of one node in one scope. The store also reads them for every node to
+    /// which a version of `keys` refers.
     package var families: Set<LogFamilyID> = []
     /// Commits that overlap ranges of a log, with their rows.
     package var commits: [LogName: [ClosedRange<UInt64>]] = [:]
-    /// The same commits, without their rows.
     package var proofs: [LogName: [ClosedRange<UInt64>]] = [:]
     /// Records, live or not, in ranges of a log and in the requested commits that overlap them.
     package var records: [LogName: [ClosedRange<UInt64>]] = [:]
@@ -88,32 +87,29 @@ package struct ReadSet: Sendable {
     /// The commits on either side of sequence numbers.
     package var gaps: [LogName: Set<UInt64>] = [:]
     package var certificates: Set<NodeID> = []
-    /// Every log of a node, in whatever scope.
     package var logsOf: Set<NodeID> = []
     /// Logs to test for having no record, live or superseded.
     package var emptyLogs: Set<LogName> = []
-    /// The commits in revoked nodes' logs that are missing from their inventories.
+    /// Revoked nodes' logs in which to find the commits that are no longer valid.
     package var unlisted: Set<LogName> = []
     /// The inventories (lists of commits that remain valid) of revoked nodes' logs.
     package var inventories: Set<LogName> = []
     /// The retained records that a range of a log has superseded.
     package var undo: [LogName: ClosedRange<UInt64>] = [:]
-    /// All retained superseded records of a node.
     package var superseded: Set<LogFamilyID> = []
-    /// Whether to read the usage of each undo share.
     package var undoShares = false
-    /// How many of the oldest superseded records to read from each share.
+    /// How many of the oldest superseded records to read from each bucket.
     package var oldest: [UndoShare: Int] = [:]
-    /// How many live records to read whose commit is lost, so that they can be rewritten. Counters
-    /// are left out, as increments would count twice if their server returned with the originals.
+    /// How many live records to read whose signed commit is lost, so that they can be rewritten.
+    /// Counters are left out: if the lost commit turned up again, an increment would count twice.
     package var unproven = 0
-    /// Idempotency entries, by name.
     package var idempotency: Set<String> = []
-    /// Values that `StoreChange.metadata` has stored.
+    /// Local values that earlier transactions have stored, by name.
     package var metadata: Set<String> = []
     /// Whether to read the oldest idempotency entry of this server's own clients.
     package var oldestOwnEntry = false
-    /// Hashes of commits or records to look up among the known losers of forks.
+    /// Hashes to look up among the commits and records that lost a fork. A log forks if its author
+    /// signs two commits for one sequence number, and the higher hash loses.
     package var losers: Set<Digest> = []
 
     package init() {}
@@ -143,12 +139,12 @@ package struct ReadResults: Sendable {
     /// The logs of nodes, with their frontiers.
     package var logsOf: [NodeID: [LogName: UInt64]] = [:]
     package var emptyLogs: Set<LogName> = []
-    /// A log has an inventory only if all its lists have arrived.
+    /// An inventory may span several records, and is absent until all of them have arrived.
     package var inventories: [LogName: Inventory] = [:]
     package var unlisted: [LogName: UnlistedCommits] = [:]
     package var undo: [LogName: [ScopedVersion]] = [:]
     package var superseded: [LogFamilyID: [ScopedVersion]] = [:]
-    /// Within each share, the oldest comes first.
+    /// Within each bucket, the oldest comes first.
     package var oldest: [SupersededRow] = []
     package var unproven: [ScopedVersion] = []
     /// Always read.
@@ -156,7 +152,8 @@ package struct ReadResults: Sendable {
     package var undoShares: [UndoShare: UndoUsage] = [:]
     package var idempotency: [String: IdempotencyEntry] = [:]
     package var metadata: [String: [UInt8]] = [:]
-    /// Nil as long as none of these entries has been evicted.
+    /// Shows how far back retries are recognised. It is nil until the store has had to evict an
+    /// idempotency entry of this server's own clients.
     package var oldestOwnEntry: IdempotencyEntry?
     /// For a losing commit, the offsets of the records that are retained for its author. For a
     /// record that this node has rewritten, the set is empty.
@@ -174,7 +171,6 @@ package struct IdempotencyEntry: Sendable {
     /// Begins the names of entries that were derived from a neighbouring server's records.
     package static let neighbourPrefix = "~"
 
-    /// The hash of the request.
     package let request: Digest
     package let receipts: [Receipt]
     /// Nil for an entry that release 0.1.0 stored, or that was derived from its records.

@@ -12,7 +12,6 @@ package final class CommitNotifier: Sendable {
     package struct Notice: Equatable, Sendable {
         /// The number of the writer's lease.
         package let lease: UInt64
-        /// The end of the change feed after the commit.
         package let feed: FeedPosition
         package let epoch: [UInt8]
     }

@@ -26,6 +26,7 @@ package struct CommitStreams: Sendable {
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
+            // After a rebuild, this shows which of this server's lost writes the peer lacks too.
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try store.recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
@@ -36,9 +37,11 @@ package struct CommitStreams: Sendable {
             var reader = StreamReader(snapshot: snapshot)
             defer { missing = reader.missing }
             switch request {
+            // The live records of a log after a sequence number.
             case .tail(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
+            // The same, plus superseded records if a client could retry their writes at the peer.
             case .history(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 let certificates = try snapshot.fetch(.certificates(of: author.node)).certificates
@@ -46,6 +49,7 @@ package struct CommitStreams: Sendable {
                     certificates[author.node]?.first?.ticket
                     .sharesClients(with: store.identity.certificate.ticket) ?? false
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
+            // A range of that history, which a relaying server had left out.
             case .backfill(let scope, let author, let after, let through):
                 reader.includesHistory = true
                 var chunk = try reader.tail(LogName(scope: scope, author: author), after)
@@ -55,16 +59,20 @@ package struct CommitStreams: Sendable {
                         ? .backfill(scope, author, after: next, through: through) : nil
                 }
                 return chunk
+            // Individual records that anti-entropy found missing.
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.dots(log, entries), of: log)
+            // The commits at given sequence numbers.
             case .commits(let scope, let author, let sequences, let withRecords):
                 return try reader.withDependencies(
                     try reader.commits(
                         LogName(scope: scope, author: author), sequences,
                         keeping: withRecords ? nil : []))
+            // The headers that show a fork of the log.
             case .evidence(let scope, let author):
                 return try reader.evidence(LogName(scope: scope, author: author))
+            // The peer's own commits that lost a fork, so that it can write their records again.
             case .losers(let node, let number):
                 return try reader.withDependencies(try reader.losers(of: node, after: number))
             }
@@ -74,9 +82,10 @@ package struct CommitStreams: Sendable {
     }
 }
 
-/// Builds commits for a peer from a snapshot, each with its live records and their Merkle proof. In
-/// a *fork*, an author has signed two commits for the same sequence number. The discarded commit is
-/// the *loser*, and the signed headers that prove the fork are *evidence*.
+/// Builds commits for a peer from a snapshot, each with its live records and their Merkle proof.
+///
+/// A log *forks* if its author signs two commits for one sequence number, and the higher hash
+/// loses. Signed headers that show a fork, or the length of a log, are stored as *evidence*.
 struct StreamReader {
     let snapshot: any RecordSnapshot
     /// Rows that are absent although their commit's proof includes them.
@@ -200,8 +209,9 @@ struct StreamReader {
         return chunk
     }
 
-    /// Returns the log's first and last headers and those that beat `loser` in a fork. This is only
-    /// for a log without live records, which its author may have dropped and anti-entropy skips.
+    /// Returns the headers with which an author can see that its commit lost: the log's first and
+    /// last, and the winners. They are needed only if the log has no live records, because the
+    /// author may then have dropped the log, and anti-entropy does not resend it.
     private func forkProof(before loser: CommitsMessage) throws -> [CommitsMessage] {
         let log = loser.log
         guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
@@ -239,7 +249,7 @@ struct StreamReader {
                 records: []))
     }
 
-    /// Adds the headers that prove a fork of the log, and those of `withDependencies`.
+    /// Appends the log's evidence, after applying `addingDependencyHeaders`.
     func withEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
         var chunk = try withDependencies(chunk)
@@ -247,8 +257,9 @@ struct StreamReader {
         return chunk
     }
 
-    /// Prepends headers that prove the sequence numbers to which records refer, where these lie
-    /// beyond the stored logs. The peer would otherwise wait for commits that are lost or delayed.
+    /// Prepends the headers that the peer needs to accept the records. For example, a record cites
+    /// number 7 of another log, but that log is stored only up to 5. A signed header that reaches 7
+    /// shows that the record exists, so the peer need not wait for a lost or delayed commit.
     ///
     /// The first records' dependencies come first, so that the peer progresses despite the limit.
     func withDependencies(_ chunk: StreamChunk) throws -> StreamChunk {
@@ -265,7 +276,8 @@ struct StreamReader {
             }
             guard let authors = authorsWithEvidence[scope], !authors.isEmpty else { continue }
             let referenced = dependencies(of: message)
-            // If a node's summary has forked, the proof lets the peer stop waiting for its logs.
+            // The peer may be waiting for logs that a summary lists. If that summary has forked,
+            // its evidence ends the wait.
             for summary in authors.filter(\.generation.isSummary).sorted()
             where referenced.contains(where: { $0.author.node == summary.node }) {
                 let log = LogName(scope: scope, author: summary)
@@ -297,6 +309,7 @@ struct StreamReader {
         }
     }
 
+    /// Wraps a commit that does not extend the peer's log, which the empty range 0 to 0 signals.
     private func backfill(_ log: LogName, _ commit: Commit) -> CommitsMessage {
         CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])

@@ -8,7 +8,7 @@ internal import MeshCrypto
 /// If this server's records are encrypted, so are these keys. A thief who takes all servers of a
 /// site can therefore decrypt none of them.
 ///
-/// Each key is a local note of the kind `deposit`. The note's name is the owner's 32-byte node ID
+/// Each key is a row of local state, of the kind `deposit`. Its name is the owner's 32-byte node ID
 /// and the key's hash. Its value is an 8-byte serial number and the key.
 package struct EscrowedKeys: Sendable {
     /// A server normally has one key. Beyond this limit only the newest key is replaced, so an

@@ -5,8 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Holds the in-memory state that each transaction passes to the next, and the corrected clock. It
-/// also detects that the database or its virtual machine was restored from a snapshot.
+/// Holds the in-memory state that each transaction passes to the next, and the corrected clock.
+///
+/// It also detects restores from a snapshot, after which the node would reuse sequence numbers. A
+/// restored disk is behind the *watermark*, the write progress that is kept in RAM across restarts.
+/// A virtual machine that is restored with its RAM shows a clock jump, or the hypervisor says so.
 final class ProcessState: Sendable {
     /// How many earlier writer generations of this process are remembered. A generation is a period
     /// in which the node appends to the same logs. It ends if a clone writes to them.
@@ -14,23 +17,27 @@ final class ProcessState: Sendable {
 
     struct Values {
         var generation: WriterGeneration
-        /// How many sequence numbers this writer generation has used.
         var written: UInt64
+        /// The random ID of the current stretch of the change feed. Cursors include it.
         var epoch: [UInt8]
+        /// Whether the disk or the machine was restored, and no transaction has committed since.
         var wasRolledBack: Bool
         var earlierGenerations: [WriterGeneration] = []
         var jumpDetector: ClockJumpDetector = ClockJumpDetector()
         var vmClock: VMClock?
         /// Whether the hypervisor has reported a restore since the last transaction began.
         var isRestored: Bool = false
-        /// Differs between the database and a copy of it; `originID` likewise for the directory.
+        /// Fingerprints of the database and of the data directory. Each differs in a copy.
         var copyID: UInt64 = 0
         var originID: UInt64?
         var stamp: HybridTime = HybridTime(0)
         var clockCorrection: Int64 = 0
+        /// Retried increments that two servers have counted, and this one has yet to cancel.
         var deferredClaims: DeferredClaims = DeferredClaims()
+        /// Ranges of counter logs that their authors have to send again.
         var historyGaps: HistoryGaps = HistoryGaps()
         var ruleCache: RuleCache = RuleCache()
+        /// Data losses that have yet to be reported to the operator.
         var findings: Findings = Findings()
         var incidentRevisions: IncidentLog.Revisions = IncidentLog.Revisions()
     }
@@ -75,8 +82,9 @@ final class ProcessState: Sendable {
 
     func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
         let now = milliseconds
-        // These bits also yield the IDs of number series and of transfers of counter rights. They
-        // are drawn only now, so two copies of a virtual machine do not share them.
+        // Draw the IDs that the transaction may need: for a new generation, feed epoch, series of
+        // receipt numbers or transfer of counter rights. If they were drawn in advance, two clones
+        // of a virtual machine would share them.
         let bits = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
         let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
@@ -99,10 +107,10 @@ final class ProcessState: Sendable {
         }
     }
 
-    /// Takes over what a committed transaction leaves for the next.
     func adopt(_ outcome: TransactionResult) {
         values.withLock { values in
             if outcome.generation != values.generation {
+                // Remember the old generation, unless a clock jump ended it.
                 if !values.jumpDetector.endGeneration() {
                     values.earlierGenerations = (values.earlierGenerations + [values.generation])
                         .suffix(Self.generationsMax)
@@ -127,8 +135,6 @@ final class ProcessState: Sendable {
 
     // MARK: Detecting rollbacks
 
-    /// Saves the *start mark*, the store's progress, in RAM that outlives this process. If the next
-    /// process finds the store behind the mark, the disk was rolled back.
     func saveStartMark(at position: FeedPosition) {
         values.withLock {
             let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
@@ -136,7 +142,7 @@ final class ProcessState: Sendable {
         }
     }
 
-    /// Clears the start mark if a clock jump or the hypervisor suggests a pause or a restore.
+    /// Clears the watermark if a clock jump or the hypervisor suggests a pause or a restore.
     func heartbeat(at wall: UInt64) {
         values.withLock {
             if $0.jumpDetector.tick(at: wall) || $0.isRestored { markStore?.write(.none) }

@@ -252,6 +252,7 @@ extension StoreReader {
 
     /// The position at which a consumer's cursor resumes; nil if it must list the records again.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
+        // Removals before the horizon were purged from the feed, so the consumer would miss them.
         purging.isBeforeHorizon(position) ? nil : try read { try $0.resume(position, of: epoch) }
     }
 

@@ -22,10 +22,12 @@ package enum FeedEntry: Sendable {
 
 /// A consistent view of a store. Reads omit corrupt rows, and add them to `corruptItems`.
 ///
-/// An author is a node in one writer generation, which usually lasts until a reboot. It has one log
-/// of signed commits per scope (a namespace at one site, at a group or everywhere). A record is
-/// live until another supersedes it. A lineage summary is a commit that lists where a node's
-/// earlier logs end, so that logs without live records can be dropped.
+/// Each node writes a log of signed commits per scope (a namespace at one site, at a group or
+/// everywhere). It starts new logs from time to time, usually after a reboot, and then counts as a
+/// new `Author`. A record is live until another supersedes it.
+///
+/// Old logs would pile up, so a node lists where they end in a commit called a *lineage summary*.
+/// Those without live records can then be dropped.
 package protocol RecordSnapshot: RecordIndex {
     var mesh: MeshID { get }
 
@@ -66,7 +68,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// and the summarised logs that have no live records. See also `head(of:)`.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)]
 
-    /// The head of one log. Its `inherits` field is left empty.
+    /// The head of one log. Its list of the node's earlier logs (`lineage`) is left empty.
     func head(of log: LogName) throws -> LogHead
 
     /// The live records of a log after a sequence number, ascending.
@@ -134,7 +136,6 @@ package protocol RecordSnapshot: RecordIndex {
     /// Signed headers that prove a log's length, or that it has forked.
     func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)]
 
-    /// The nodes for which `losers` has commits.
     func nodesWithLosers() throws -> [NodeID]
 
     /// A node's commits that lost a fork, in order of arrival. They are retained so that the node

@@ -89,7 +89,6 @@ package struct WriterLease: Hashable, Sendable {
 
 package struct CommittedTransaction: Sendable {
     package let outcome: TransactionResult
-    /// The end of the change feed after the transaction.
     package let feed: FeedPosition
     package let hasChanged: Bool
     /// The corruption that the transaction's reads found.

@@ -18,6 +18,7 @@ package struct StorageRequest: Sendable {
     package let identity: DataDirectory.Identity
     package let lock: DataDirectory.Lock
     package let cipher: StorageCipher?
+    /// Passes the write progress to the next process, so that it can detect a restored disk.
     package let markStore: (any StartMarkStore)?
     package let wallMilliseconds: @Sendable () -> UInt64
     /// Why the directory cannot be written. A backend with files there opens them read-only.
@@ -41,8 +42,8 @@ package struct StorageRequest: Sendable {
 package enum StorageEvent {
     case rebuildStarted(Corruption)
     case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
-    /// The file of the notes (local data that is not replicated, such as peer addresses) is
-    /// corrupt. A new file is in use, unless `keptRows` is a failure.
+    /// The file of the local state (unreplicated data, such as peer addresses) is corrupt. A new
+    /// file is in use, unless `keptRows` is a failure.
     case notesCorrupt(StoreError, keptRows: Result<Int, StoreError>)
 }
 
@@ -68,7 +69,7 @@ package protocol StorageMaintenance: Sendable {
     /// The corruption found since the store was opened.
     var corruption: Corruption? { get }
 
-    /// Why corrupt notes could not be replaced when the storage opened.
+    /// Why a corrupt file of local state could not be replaced when the storage opened.
     var notesFailure: StoreError? { get }
 
     /// Whether closing and reopening the storage would repair it.
@@ -95,7 +96,7 @@ package protocol StorageMaintenance: Sendable {
 extension NodeStorage {
     package var backups: (any BackupSource)? { nil }
 
-    /// Only notes in a file of their own are ever replaced.
+    /// Nil by default, for a backend that has no separate file of local state.
     package var notesFailure: StoreError? { nil }
 
     /// Does nothing by default, because only shared storage has standbys to inform.
@@ -110,19 +111,19 @@ package protocol RecoveryStatus: Sendable {
     /// What the rebuilds may have lost.
     var missing: MissingRecords { get }
 
-    /// Records that a peer lacks one of this server's logs beyond a sequence number.
+    /// Call this when a peer turns out to lack one of this server's logs beyond a sequence number.
     func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws
 
-    /// Records in which scopes a peer holds the same as this server.
+    /// Call this after anti-entropy. `isEqual` says whether the peer has the same in a scope.
     func noteAgreement(on isEqual: (Scope) throws -> Bool) throws
 
     /// Lines for `meshctl status`.
     var warnings: [String] { get }
 
-    /// Forgets the losses if the operator has dismissed them by removing the journal file.
+    /// Forgets the losses if the operator has dismissed them by removing the file that lists them.
     func dismissIfRemoved()
 
-    /// Records that peers have sent what they hold, and returns the newly confirmed losses.
+    /// Call this once peers have sent all that they have. Returns the newly confirmed losses.
     func finishRefill(of store: StoreReader) throws -> [String]
 }
 

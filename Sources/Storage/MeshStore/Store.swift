@@ -29,8 +29,9 @@ package final class Store: Sendable {
     /// - Parameters:
     ///   - random: returns the given number of random bytes.
     ///   - wallMilliseconds: the wall clock, for timestamps.
-    ///   - markStore: passes this process's progress to the next one, to detect lost writes.
-    ///   - memory: an earlier store's `memory`, to simulate a resumed virtual machine.
+    ///   - watermarkStore: passes this process's progress to the next one, to detect lost writes.
+    ///   - resumedState: taken from an earlier store, to simulate a resumed virtual machine.
+    ///   - lineageLengthMax: limits the chain of this node's earlier logs that a new log continues.
     ///   - cipher: the encryption at rest; nil for none.
     ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
@@ -88,24 +89,26 @@ package final class Store: Sendable {
     /// Call this before the first job.
     package func observe(_ observers: StoreObservers) { reader.observers = observers }
 
-    /// Sets a fingerprint that differs between the database and any copy of it. A changed one
-    /// starts a new series of receipt numbers. Call this before the first write.
+    /// Sets a fingerprint that differs between the database and any copy of it, so that a copy does
+    /// not issue the same serial numbers for sales receipts. Call this before the first write.
     package func identifyCopy(as description: String) {
         reader.process.setCopyID(SeriesAllocator.hash(description))
     }
 
-    /// Makes the store begin a writer generation whenever the hypervisor reports a restore.
+    /// Makes the store switch to new logs whenever the hypervisor reports a restore.
     package func attach(_ clock: VMClock) { reader.process.attach(clock) }
 
     /// Call this several times a second, so that the store can detect a pause or a restore.
     ///
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func heartbeat(at wall: UInt64) {
+        // A restored machine has forgotten decrements of bounded counters, so it must pause them.
         reader.rights.withholdIfRestored()
         reader.process.heartbeat(at: wall)
     }
 
-    /// The state of this process, as a snapshot of its virtual machine would retain it.
+    /// The state of this process, as a snapshot of its virtual machine would retain it. It includes
+    /// the IDs of its logs (generation), its membership (incarnation) and its feed (epoch).
     package var memory: StoredStart {
         StoredStart(
             node: reader.author.node, generation: reader.author.generation,

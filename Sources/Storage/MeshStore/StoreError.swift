@@ -46,7 +46,7 @@ package enum StoreError: Error, Hashable {
     case amount(String)
     /// A counter has no capacity for an increment.
     case counterFull(String)
-    /// A decrement exceeds what a bounded counter has left, or this server's rights to it.
+    /// A decrement exceeds what a bounded counter has left, or the part allotted to this server.
     case floor(FloorShortage)
     /// This server has promised never to apply the request.
     case fenced(RequestFence.Reason)

@@ -5,25 +5,31 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Queued work with its completion handler. `RecordJob` describes what the transaction does for it.
+/// Work that waits for the store's writer, with its completion handler.
 enum StoreJob {
     indirect case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
+    /// Gives a peer some *rights*: the amount that a server may subtract from a bounded counter.
     case transfer(RightsRequest, @Sendable () -> Void)
     case rebalanceRights([KeyName], @Sendable (Result<Void, StoreError>) -> Void)
+    /// Removes corrupt data, so that it is fetched from peers again.
     case quarantine(Set<CorruptItem>)
+    /// Removes the records of nodes that were revoked, or whose enrolment key was retired.
     case revalidate(
         retired: Set<NodeID>, revocations: [Revocation],
         @Sendable (Result<Void, StoreError>) -> Void)
+    /// Stores the promise never to apply a refused request, even if the client retries it.
     case fence(RequestFence, @Sendable (Bool) -> Void)
+    /// Deletes the oldest superseded records that exceed their quota.
     case trim
+    /// Only forces a transaction, since each one cancels increments that were counted twice.
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
+    /// Rewrites the records whose signed commit is lost, except at the given sites.
     case rewriteUnproven(exceptOf: Set<String>)
 
-    /// Whether a server that is leaving the mesh refuses the job. This includes transfers of rights
-    /// (the amounts that a server may subtract from bounded counters). The successor that takes
-    /// over this server's rights would miss a late transfer, and use the same rights again.
+    /// Whether a server that is leaving the mesh refuses the job. This includes transfers, because
+    /// the server that takes over its rights would miss a late one, and use those rights again.
     var isLocalWrite: Bool {
         switch self {
         case .write, .transfer, .rebalanceRights: true

@@ -14,13 +14,12 @@ package enum StoreLimits {
     package static let idempotencyKeys = 250_000
     /// Sequence numbers that one read for a peer looks up.
     static let dotsPerRead = 4096
-    /// Signed commit headers that one read for a peer adds, to prove that the positions in other
-    /// logs to which its records refer exist. One record may refer to this many logs.
+    /// Headers of other logs that one read for a peer adds. A record may cite this many logs, and
+    /// the peer needs a signed header from each to accept it.
     static let evidencePerRead = Context.entriesMax
     /// Commits that one read for a peer examines.
     static let commitsPerRead = 256
-    /// Commits that one read examines to return to their author, because they lost against another
-    /// commit that the author signed for the same sequence number.
+    /// Commits that lost a fork, per read that returns them to their author.
     static let losersPerRead = 16
     /// Records after which a scrub step ends, regardless of the number of commits.
     package static let recordsPerScrub = 256
@@ -31,7 +30,7 @@ package enum StoreLimits {
     /// Unread records per log with which a feed consumer can resume at another server. A consumer
     /// that is further behind must list the records again.
     static let changesResumed = 10_000
-    /// Keys that a list loads in one read, and so the most that it loads beyond its end.
+    /// Keys that a listing loads at a time. The unused rest of the last batch is wasted.
     static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
     static let keysPerConflictScan = 20_000
@@ -45,9 +44,9 @@ package enum StoreLimits {
     package static let epochs = 1024
     /// Certificates that are held in memory while the disk is full.
     static let deferredCertificates = 256
-    /// The names of notes of one kind that a backend may cache.
+    /// Row names of one kind that a `LocalStateStore` may cache.
     package static let notesCached = 100_000
-    /// Notes that are read for one name prefix.
+    /// Rows that a `LocalStateStore` returns for one name prefix.
     package static let notesPerPrefix = 64
     /// Servers whose planned revocations are held in memory until they are signed.
     static let revocationPlans = 64

@@ -7,10 +7,10 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// The read side of a store: snapshots, caches, and the directories derived from the records.
+/// The read side of a store: snapshots, caches, and services that interpret the records.
 ///
-/// It cannot write a record. It can store local data, namely notes and certificates, and it queues
-/// the repair of any corruption that a read finds.
+/// It cannot write a record. It can store certificates and unreplicated local state, such as peer
+/// addresses, and it queues the repair of any corruption that a read finds.
 package final class StoreReader: Sendable {
     package let identity: DataDirectory.Identity
     /// Encrypts this server's records at rest; nil if they are not encrypted.
@@ -21,14 +21,14 @@ package final class StoreReader: Sendable {
     package let revoked: RevokedSet
     package let purging: PurgeState
     package let statistics: StoreStatistics
-    /// The records, if they are in a database server.
+    /// Set if the records are in a database server, where a lease decides which process writes.
     package let leased: (any LeasedStore)?
 
     let records: any RecordStore
     let process: ProcessState
     let caches: ReadCaches = ReadCaches()
 
-    // The services under "Parts" are stateless views of the reader, so their state is here.
+    // The services below are stateless views of the reader, so their state is here.
     let certificateCache: CertificateDirectory.Cache
     let fleetCache: FleetChanges.Cache = FleetChanges.Cache()
     let recovery: Mutex<(any RecoveryStatus)?> = Mutex(nil)
@@ -85,7 +85,6 @@ package final class StoreReader: Sendable {
     package var writeRefusal: StoreError? { queue.writeRefusal }
     /// Why every job is refused while the disk is stalled or read-only.
     package var suspension: StoreError? { queue.suspension }
-    /// How many transactions there were since the start.
     package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
     /// How often corrupt rows were found.
     package var corruptionEvents: Int { statistics.corruptionEvents.load(ordering: .relaxed) }
@@ -94,19 +93,23 @@ package final class StoreReader: Sendable {
         process.read { $0.historyGaps.ranges }
     }
 
-    // MARK: Parts
+    // MARK: Services
 
     package var readers: ReaderPool { records.readers }
     /// Nil if the files belong to a database server.
     package var pages: (any PageMaintenance)? { records as? any PageMaintenance }
     package var escrowedKeys: EscrowedKeys { EscrowedKeys(notes, cipher) }
+    /// Whether the tokens, revocations and policies are known to be complete.
     package var accessScopes: AccessScopes { AccessScopes(store: self) }
     package var certificates: CertificateDirectory { CertificateDirectory(store: self) }
     package var policies: PolicyCatalog { PolicyCatalog(store: self) }
+    /// The operator's changes to site groups and seed addresses.
     package var fleet: FleetChanges { FleetChanges(store: self) }
+    /// Erasures, policies and other records that must outlive their log.
     package var permanent: PermanentRecords { PermanentRecords(store: self) }
     package var peers: PeerNotes { PeerNotes(notes: notes) { self.milliseconds } }
     package var deliveries: DeliveryNotes { DeliveryNotes(notes: notes) }
+    /// Which servers may decrement bounded counters.
     package var rights: RightsRegistry { RightsRegistry(store: self) }
     package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
     package var streams: CommitStreams { CommitStreams(store: self) }
@@ -116,7 +119,8 @@ package final class StoreReader: Sendable {
 
     // MARK: Following commits
 
-    /// Identifies the sequence in which feed positions count. See `resume(_:of:)`.
+    /// A random ID that changes at each start. Cursors include it, as a restore may reuse
+    /// positions.
     package var epoch: [UInt8] { process.read { $0.epoch } }
 
     /// The last position of the change feed.

@@ -18,6 +18,7 @@ package final class StoreWriter: Sendable {
     let revocationPlans: Revocations.Plans = Revocations.Plans()
     private let queue: WriterQueue
     private let lease: WriterLease
+    /// Limits the chain of this node's earlier logs that a new log continues.
     private let lineageLengthMax: Int
 
     init(reader: StoreReader, queue: WriterQueue, lease: WriterLease, lineageLengthMax: Int) {
@@ -73,7 +74,7 @@ package final class StoreWriter: Sendable {
 
     /// Rewrites, as this server's own, the live records whose signed commit is lost or corrupt.
     ///
-    /// - Parameter sites: sites to skip, as an unreachable server there may hold the commits.
+    /// - Parameter sites: sites to skip, as an unreachable server there may have the commits.
     package func rewriteUnproven(exceptOf sites: Set<String> = []) {
         submit(.rewriteUnproven(exceptOf: sites))
     }
@@ -85,7 +86,8 @@ package final class StoreWriter: Sendable {
         submit(.rebalanceRights(counters, done))
     }
 
-    /// Gives a server that has returned its counter rights back. The engine retries on failure.
+    /// Lets an absent server use its counter rights again after its return, if they had been
+    /// released to the others. The engine retries on failure.
     package func restoreRights(of node: NodeID) {
         let operation: String = "end a release of counter rights"
         reader.attempt(operation) {
@@ -110,7 +112,7 @@ package final class StoreWriter: Sendable {
     /// Starts or stops refusing local writes. Jobs that are already queued still run.
     package func refuseWrites(_ isLeaving: Bool) {
         queue.setLeaving(isLeaving)
-        // While writes were refused, the lost record of a revocation could not be written again.
+        // A revocation whose record is lost must be written again, which was refused until now.
         if !isLeaving { reader.attempt("republish revocations", revocations.republishMissing) }
     }
 
@@ -147,6 +149,7 @@ package final class StoreWriter: Sendable {
             root: reader.identity.root, key: reader.identity.nodeKey,
             certificates: reader.certificates.own,
             lineageLengthMax: lineageLengthMax, fleet: reader.fleet.state, cipher: reader.cipher)
+        // Make the transaction refuse records that were erased or purged.
         reader.purging.constrain(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.recordJobs), context, input: input)
         reader.caches.counts.beginTransaction()
@@ -177,7 +180,8 @@ package final class StoreWriter: Sendable {
         let update = reader.advance(to: committed.feed, touching: outcome.touched)
         // Save the progress before replying, so that the next process can detect a lost write.
         if committed.hasChanged { reader.process.saveStartMark(at: reader.lastPosition) }
-        // Refresh the fleet first: `permanent.note` schedules a check of `fleet.storedCount`.
+        // Refresh the fleet's configuration first. Updating the permanent records schedules a check
+        // for lost fleet changes, which needs their current count.
         let fleetChanges: FleetState? = reader.fleet.refresh(after: outcome.touched)
         reader.rights.refresh(after: outcome.touched)
         let noted = Result { try reader.permanent.note(outcome) }

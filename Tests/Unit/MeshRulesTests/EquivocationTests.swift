@@ -14,12 +14,10 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 /// A member with a valid key signs contradictory commits. That must harm only its own records, and
 /// servers must converge whatever they receive first. Of overlapping commits, the lower hash wins.
-/// A `run` is a message that extends a log, and a `fill` supplies commits behind its frontier. The
-/// *frontier* is the log's last sequence number at a server. A *dot* identifies a record by author
-/// and sequence number, and a record lists the dots that its writer has `seen`. A server accepts
-/// the record only once signed commit headers *prove* that those dots exist. A member has a
-/// separate log for each writer *generation*, whose first commit states how much of the earlier
-/// logs it has seen (*inherits*).
+///
+/// A record cites the records that its writer has `seen`, each by author and sequence number (a
+/// *dot*). A server accepts it only once signed headers prove that those dots exist. So an attacker
+/// could try to block an honest log by making it cite a dot that other servers cannot verify.
 @Suite struct `An equivocating member` {
     private let mesh: TestMesh
     private let centre: Store
@@ -93,6 +91,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         invented.policies["prices"] = .orders
         let waits = try await one.receive(invented.message(prices, [try attacker.record("x")]))
         #expect(waits.waitsFor != nil)
+        // A member has a separate log for each generation. The generation's number is arbitrary.
         let second = PeerWriter(attacker.identity, generation: 2 << 32)
         let dependent = try second.record("k", "his", seen: [attacker.dot(1)])
         #expect(try await one.receive(second.message(prices, [dependent])).stored == 1)
@@ -136,6 +135,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let winner = try commit(attacker, ["a"], first: 1)
         let loser = try commit(attacker, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
         let other = try commit(attacker, ["b"], first: 1, above: winner)
+        // The first message extends the log. The second offers a rival for the same position.
         _ = try await one.receive(attacker.run([winner]))
         _ = try await one.receive(attacker.fill([other]))
         func retainedOffsets(_ commit: Commit) throws -> [Int] {
@@ -160,6 +160,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try retainedOffsets(loser) == Array(0..<9))
     }
 
+    /// The frontier is the last sequence number of a log, and a run is a message that extends it.
     @Test func `leaves no records beyond the frontier when a commit of a run loses`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
         let first = try commit(attacker, ["a", "b", "c"], first: 1)
@@ -170,7 +171,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
             previous: id(loser))
         _ = try await one.receive(attacker.run([loser, after], after: 3))
         try await expectConvergence(one, other)
-        // The later commit is accepted once it arrives without the loser.
+        // The later commit is accepted once it arrives without the losing commit.
         _ = try await other.receive(attacker.run([after], after: 3))
         try await expectConvergence(one, other)
         #expect(try one.values(prices, "g") == ["v"])
@@ -232,6 +233,8 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         }
     }
 
+    /// A log's first commit says how much of the member's earlier logs it has seen (inherits), and
+    /// so supersedes. Here only one of two rival first commits makes "new" supersede "old".
     @Test func `cannot cause divergence with first commits that inherit differently`() async throws
     {
         let (one, other) = (try await store("one"), try await store("other"))
@@ -297,7 +300,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         }
     }
 
-    /// The lower commit hash wins a fork, and each run has different hashes.
+    /// The lower commit hash wins a fork, and each repetition has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
     func `cannot destroy a write by forking the log in the same transaction`(run: Int)
         async throws
@@ -313,6 +316,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
             prices, try ["x", "y", "z"].map { try copy.record($0, "copy \(run)") }, first: 3)
         // Byte 55 is the text "7".
         let write = Write(.put, try RecordKey("sold"), contentType: "text/plain", body: [55])
+        // A large message for an unrelated log keeps the writer busy.
         let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
         let busy = PeerWriter(identity, generation: 77).message(prices, others)
         // While the first job runs, the other two queue up and then share a transaction.

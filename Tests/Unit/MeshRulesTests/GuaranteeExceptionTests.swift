@@ -67,9 +67,10 @@ private let orders = Scope("orders@site/s1")!
         #expect(try other.values(orders, "tea") == ["1"])
     }
 
-    /// "new" replaces "lost", which replaced "old". Only the first commit of the till's second
-    /// writer generation says that it had seen "old". If that commit is never applied, "old" stays
-    /// live beside "new".
+    /// A server writes "old", begins a new log and overwrites it with "lost". A peer overwrites
+    /// that with "new". Only the new log's first commit declares (`inherits`) that it follows the
+    /// old log. If that commit is never applied, nothing supersedes "old", which stays beside
+    /// "new".
     @Test(arguments: [false, true])
     func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
         let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
@@ -89,11 +90,13 @@ private let orders = Scope("orders@site/s1")!
         #expect(try one.values(prices, "tea").sorted() == (isLost ? ["new", "old"] : ["new"]))
     }
 
+    /// Why a stock counter goes below its floor of zero. Normally a server subtracts only its
+    /// allotted part of the stock, its *rights*.
     enum Oversale: CaseIterable {
-        /// Why a stock counter goes below its floor of zero, in the order of the cases: a sale does
-        /// not ask for the floor check; two servers both apply a retried addition; a server takes
-        /// over the rights (the allowance to subtract) of a server that it wrongly thinks has gone;
-        /// or a copy of a server uses the same rights as the original.
+        /// - `noFloor`: a decrement does not ask for the floor check.
+        /// - `retriedAddition`: two servers both apply a retried addition.
+        /// - `rightsTakenOver`: a server takes the rights of one that it wrongly thinks has gone.
+        /// - `clonedServer`: a copy of a server uses the same rights as the original.
         case noFloor, retriedAddition, inheritedRights, outdatedDisk
     }
 
@@ -101,6 +104,7 @@ private let orders = Scope("orders@site/s1")!
     func `sells the last item twice`(cause: Oversale) async throws {
         let site = try await MergeSite()
         var seller: Store = site.other
+        // Stock one item. The arguments are the counter, the amount and the idempotency key.
         _ = try await site.one.add("a", 1, "in")
         if cause != .retriedAddition { try await site.sync() }
         switch cause {

@@ -15,9 +15,10 @@ import Testing
 /// The centre writes *purge lists*, which name the obsolete records that all servers remove. A
 /// server first hides a listed record, and deletes its row after a grace period of 30 days.
 /// Revoking a central server invalidates its lists, so a stale replica could bring purged records
-/// back. To prevent that, a site server sends a *claim*, which asks the centre to list them again.
+/// back. To prevent that, a site server sends a *relist request*, which asks the centre to list
+/// them again.
 ///
-/// `first` is the central server that gets revoked, and `second` is its successor. `shop` and
+/// `first` is the central server that gets revoked, and `second` is its successor. `siteServer` and
 /// `stale` are the servers of one site. Both namespaces have a retention period of 100 days.
 @Suite final class `Lost purge lists` {
     private final class Clock: Sendable {
@@ -97,7 +98,7 @@ import Testing
         }
     }
 
-    /// The number of claims that `shop` holds.
+    /// The number of relist requests that `siteServer` holds.
     private func claimCount() throws -> Int {
         try shop.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
     }
@@ -113,7 +114,8 @@ import Testing
         #expect(try shop.reader.liveCount(in: carts) + shop.reader.liveCount(in: orders) == 0)
     }
 
-    /// Expects the unrevoked servers to agree on `value` for the key `k`, with no claim left.
+    /// Expects the unrevoked servers to agree on `value` for the key `k`, with no relist request
+    /// left.
     private func expectValue(_ value: String?, in scopes: Scope...) throws {
         for scope in scopes {
             #expect(
@@ -214,11 +216,12 @@ import Testing
         try await settle(second, shop)
         try await settle(after: 60, shop)
         _ = try await shop.reconcile(with: second)
-        // There is one claim for the carts and one for the orders.
+        // There is one relist request for the carts and one for the orders.
         #expect(try claimCount() == 2)
 
-        // Fill the carts' list to its size limit with invented writer generations of `shop`, at
-        // about 11 bytes each. The claim for the carts then does not fit, and stays unanswered.
+        // Fill the carts' list to its size limit with invented writer generations of `siteServer`,
+        // at about 11 bytes each. The relist request for the carts then does not fit, and stays
+        // unanswered.
         var (full, count) = (PurgeList(), UInt64(0))
         while case let capacity = (Record.bodyBytesMax - full.encoded.count) / 11, capacity > 0 {
             for _ in 0..<max(1, capacity / 2) {

@@ -145,23 +145,29 @@ private struct Consumer {
         withExtendedLifetime(mesh) {}
     }
 
-    /// The log has nine records, of which the fifth is lost (a hole). A consumer that skips the
-    /// existing records therefore advances only to 4.
+    /// The log has nine records, of which the fifth is corrupt. A consumer that skips the existing
+    /// records therefore advances only to 4.
     @Test func `keeps the cursor of a consumer that skipped a log with a hole`() {
         let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
         let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), inherits: [], firstHole: 5)
         let snapshot = ScopeSnapshot(
             heads: [(LogName(scope: orders, author: author), head)], summarised: [:],
             revoked: RevokedLogs(), isRepairing: false, writer: author)
+        // The first connection starts at the end of the feed, with no key filter (hash 0).
         var first = ScopeFollower(orders, ScopeProgress(filter: 0))
         first.skip(snapshot)
         _ = first.settle(head: { _ in head }, commit: { _, _ in nil })
+        // The consumer reconnects. Records 6 to 9 lie before its cursor and were never sent, but it
+        // did not want them, so they are no reason to distrust the cursor.
         var second = ScopeFollower(orders, first.progress)
         second.verify(.end, against: snapshot) { _, _ in .beginning }
         #expect(second.progress.isAttached)
         #expect(second.progress.frontier(of: author) == 4)
     }
 
+    /// The consumer has read a log up to 5, but this server has it only up to 2. If this server
+    /// writes that log, it was rolled back, so it resends the log from the start. Otherwise it
+    /// merely lags, and sends nothing.
     @Test(arguments: [false, true])
     func `resets a scope if the consumer is ahead of this server's own log`(isWriter: Bool) {
         let (author, other) = (

@@ -14,9 +14,9 @@ private let prices = Scope("prices@site/s1")!
 /// A server appends its writes to the logs of its current *writer generation*. If it may have lost
 /// writes, it must begin a new generation with new logs, or it could reuse sequence numbers.
 ///
-/// To detect such a loss, a process leaves a *mark* of its progress in an in-memory folder, such as
-/// systemd's runtime directory. The next process continues the generation only if the store has
-/// reached that mark.
+/// To detect such a loss, a process leaves a *watermark* of its progress in an in-memory folder,
+/// such as systemd's runtime directory. The next process continues the generation only if the store
+/// has reached that watermark.
 @Suite struct `A restarted process` {
     private let mesh: TestMesh
     private let centre: Store
@@ -118,8 +118,8 @@ private let prices = Scope("prices@site/s1")!
     }
 
     @Test func `continues only if the store has reached the mark`() {
-        // A mark holds the random epoch that the last start chose, the position of the change feed,
-        // and how many sequence numbers the generation has used (`written`).
+        // A watermark holds the random epoch that the last start chose, the position of the change
+        // feed, and how many sequence numbers the generation has used.
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
         func continues(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
@@ -133,7 +133,7 @@ private let prices = Scope("prices@site/s1")!
             return start.generation == WriterGeneration(5) && start.written == written
         }
         #expect(continues(epoch, 9, 7))
-        // The process was killed before it could update the mark.
+        // The process was killed before it could update the watermark.
         #expect(continues(epoch, 10, 8))
         #expect(!continues(epoch, 8, 7))
         // Only a part of the disk was restored.

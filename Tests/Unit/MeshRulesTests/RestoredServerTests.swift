@@ -18,11 +18,12 @@ private let namespaces: [String: NamespacePolicy] = [
 ]
 
 /// Acknowledged writes must survive a restore or a copy of a server, and deleted values must stay
-/// deleted. Opening a store with `memory` simulates a snapshot that includes the running process.
+/// deleted. Opening a store with `resumedState` simulates a snapshot that includes the running
+/// process.
 ///
-/// `till` is the restored site server. Without `memory`, it begins a new writer generation, which
-/// has its own log. The generation *inherits* the earlier logs as far as they are on the disk, so
-/// its writes supersede those records, but not the records that the restore lost.
+/// `till` is the restored site server. Without `resumedState`, it begins a new writer generation,
+/// which has its own log. The generation *inherits* the earlier logs as far as they are on the
+/// disk, so its writes supersede those records, but not the records that the restore lost.
 @Suite struct `A restored server` {
     private let mesh: TestMesh
     private let centre: Store

@@ -53,8 +53,8 @@ enum StoreKind: String, CaseIterable, Sendable {
             records: records,
             notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
             cipher: cipher, wallMilliseconds: { 1_700_000_000_000 })
-        // This kind also turns on MeshPostgres's optional `Overlay`. That feature is independent of
-        // encryption, so it needs no `StoreKind` of its own.
+        // This kind also turns on MeshPostgres's optional `HotRowOverlay`. That feature is
+        // independent of encryption, so it needs no `StoreKind` of its own.
         if self == .sealedPostgres, let postgres = records as? PostgresRecords {
             try postgres.resetOverlay(isActive: true)
         }

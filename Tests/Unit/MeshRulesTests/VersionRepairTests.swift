@@ -6,12 +6,11 @@ import Testing
 
 @testable import MeshRules
 
-/// Several servers can apply the same retried request, and a late *attempt* could then override a
-/// newer value. The author of that value therefore writes it again, so that it supersedes the stale
-/// attempt. This repeated write is a *reassertion*, and the first write is its *original*.
+/// A client that retries a request can make several servers apply it, and a late *attempt* could
+/// then override a newer value. The author of the newer value therefore writes it again (a
+/// *reassertion*), so that it supersedes the attempt.
 ///
-/// A dot identifies a record by its author and sequence number. A write that has seen one of a
-/// request's `anchors` is known to be newer than that request.
+/// A dot identifies a record by its server and sequence number.
 @Suite struct `A rewritten value whose original record is gone` {
     private func dot(_ node: UInt8, _ sequence: UInt64) throws -> Dot {
         let id = try #require(NodeID([UInt8](repeating: node, count: 32)))
@@ -28,8 +27,9 @@ import Testing
     }
 
     @Test func `is rewritten again when another attempt of an older request arrives`() throws {
-        // Servers 1 and 2 both applied the request `open`. Server 3 saw the second attempt, wrote
-        // `paid` and reasserted it. Now the first attempt arrives, and must be overruled too.
+        // Servers 1 and 2 applied the same request, at times 10 and 20. Server 3 saw the second
+        // attempt, wrote a newer value at time 30, and has reasserted it once (depth 1). Now the
+        // first attempt arrives, and must be overruled too.
         let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
         let fingerprint = RequestFingerprint(bits: 7)
         let mark = Reassertion(
@@ -37,6 +37,7 @@ import Testing
             overruling: [.init(dot: second, origin: HybridTime(20))])
         let paid = try version(at: try dot(3, 9), stamp: 30, seen: [second, original], mark.field)
         let open = try version(at: first, stamp: 10, seen: [], fingerprint.field)
+        // A write that has seen either attempt is known to be newer than the request.
         let attempts = RequestTrace(
             fingerprint: fingerprint, origin: HybridTime(10), anchors: [first, second])
         let repair = VersionRepair(

@@ -14,7 +14,7 @@ private let menu = Scope("menu@all")!
 private let prices = Scope("prices@site/s1")!
 
 /// Tests encryption at rest on a site's store that syncs with a central one. The store also keeps
-/// other servers' storage keys in escrow, as local notes of the kind `.deposit`.
+/// other servers' storage keys in escrow, as local state of the kind `.deposit`.
 @Suite struct `An encrypted store` {
     private let mesh: TestMesh
     private let centre: Store

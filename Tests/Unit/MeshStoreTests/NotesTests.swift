@@ -7,9 +7,9 @@ import MeshStore
 import MeshTesting
 import Testing
 
-/// Notes are a server's unreplicated key-value data, such as peer addresses and escrowed keys
-/// (`.deposit`). A corrupt notes file must not prevent a start: its readable rows move to a new
-/// one.
+/// Local state ("notes" on disk) is a server's unreplicated key-value data, such as peer addresses
+/// and escrowed keys (`.deposit`). A corrupt file must not prevent a start: its readable rows move
+/// to a new one.
 @Suite struct `Local notes in SQLite` {
     @Test func `keep their rows if corruption makes the file read-only`() throws {
         let mesh = try TestMesh()

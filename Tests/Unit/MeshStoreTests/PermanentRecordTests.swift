@@ -10,10 +10,10 @@ import MeshTrust
 import Synchronization
 import Testing
 
-/// Policies, erasures and token revocations must stay in force when their author is revoked,
-/// although that removes its log. Each server remembers them, and its `Republisher` writes them
-/// again or copies them to other sites. A central server signs (endorses) copies of token
-/// revocations. The tests call the stolen server, which gets revoked, `thief`.
+/// Revoking a stolen server (`thief`) removes its logs. But the policies, erasures and revocations
+/// of application tokens in those logs must stay in force. Each server therefore saves them in its
+/// local state, and its `Republisher` writes them again or copies them to other sites. A central
+/// server signs (endorses) the copies of token revocations.
 @Suite struct `Permanent records` {
     private let mesh: TestMesh
     private let tokens = Scope(namespace: AppToken.namespace, audience: .site("s1"))
@@ -130,8 +130,8 @@ import Testing
         _ = try await centre.reconcile(with: thief)
         try await revoke(thief, at: centre)
 
-        // The revocation removed the 400-day policy. No purge may start until it is republished,
-        // because the remaining 1-day policy would delete records too early.
+        // Revoking the thief removed the 400-day policy, and the remaining 1-day policy would
+        // delete records too early. So `ScopePurge.init` returns nil until it is republished.
         #expect(try ScopePurge(orders, in: centre.writer) {} == nil)
         republish(Republisher(writer: centre.writer), centre)
         #expect(try ScopePurge(orders, in: centre.writer) {} != nil)
@@ -174,7 +174,8 @@ import Testing
         let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
         var siteServer = try mesh.store(identity)
         for centre in centres { try centre.reader.certificates.add(identity.certificate) }
-        // The first central server revokes a token of s1 and copies that to s2. No peer repeats it.
+        // The first central server revokes a token of s1 and copies that to s2. The peers see that
+        // the copy exists, so their republishers write nothing.
         try await write(pos.key, pos.encoded, in: tokens, at: first)
         try await write(pos.revocationKey, in: tokens, at: first)
         republish(Republisher(writer: first.writer), first)
@@ -216,6 +217,8 @@ import Testing
         let copy = RecordCopy(
             endorsing: try revocation(0), as: centre.certificate, key: centre.nodeKey,
             mesh: mesh.root.meshID)
+        // Fill one endorser's quota with entries that are known only from copies. The quota applies
+        // neither to an unendorsed entry nor at a central server.
         var set = PermanentSet()
         for number in 1...PermanentSet.endorsedAtSiteMax {
             let entry = PermanentSet.Entry(

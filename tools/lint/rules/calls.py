@@ -23,7 +23,7 @@ _FEED_COLUMN = re.compile(r"FeedPosition\(column:|(?:[pP]osition|feed)\??\.colum
 _FEED_ADAPTERS = (
     "MeshSQLite/Records/",
     "MeshPostgres/Records/",
-    "MeshStore/StartMarkStore",
+    "MeshStore/WatermarkStore",
     "MeshRules/Read/FeedPosition",
 )
 _DISCARDED = re.compile(

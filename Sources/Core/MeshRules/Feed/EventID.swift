@@ -29,7 +29,7 @@ package enum EventID {
 
     /// The id of a key's state.
     ///
-    /// - Parameter generation: Changes whenever a key may revert to an earlier state, as after a
+    /// - Parameter salt: Changes whenever a key may revert to an earlier state, as after a
     ///   revocation. The event would otherwise repeat an old id, and be dropped as a duplicate.
     package static func state(
         of key: RecordKey, in scope: Scope, etag: String, generation: UInt64 = 0

@@ -34,8 +34,7 @@ package struct FeedItem: Sendable {
             origin: WriteOrigin(entry.record.extensions))
     }
 
-    /// The state of a key, merged from its live versions. `generation` is a counter that gives a
-    /// repeated state a new event ID. It is unrelated to writer generations.
+    /// The state of a key, merged from its live versions. A new `salt` gives it a new event ID.
     package init(stateOf key: KeyName, _ versions: [StoredVersion], generation: UInt64) {
         let state = KeyState(key.key, versions)
         id = EventID.state(of: key.key, in: key.scope, etag: state.etag, generation: generation)

@@ -42,9 +42,9 @@ package struct LogTag: Hashable, Sendable {
 struct LogProgress: Hashable, Sendable {
     /// Every live record up to this sequence number was delivered.
     var through: UInt64 = 0
-    /// Abbreviates the id of the commit that holds `through`; 0 if that was not stored.
+    /// The abbreviated hash of the commit that contains `frontier`; 0 if it is unknown.
     var commit: UInt64 = 0
-    /// The highest sequence number that was delivered. It exceeds `through` after a gap.
+    /// The highest sequence number that was delivered. It exceeds `frontier` after a gap.
     var highest: UInt64 = 0
 
     init() {}
@@ -56,7 +56,7 @@ struct LogProgress: Hashable, Sendable {
         (through, commit, highest) = (numbers[0], numbers[1], numbers[0] + numbers[2])
     }
 
-    // Bounded: `highest` is never less than `through`.
+    // Bounded: `highest` is never less than `frontier`.
     var text: String { ProgressText.encode(through, commit, highest - through) }
 }
 
@@ -69,9 +69,10 @@ struct ScopeMarker: Hashable, Sendable {
         let rawValue: UInt64
         /// The consumer has received states (the merged values of keys), and not only log entries.
         static let hasStates = Flags(rawValue: 1)
-        /// The consumer has received everything up to the cursor.
+        /// The consumer has everything up to its cursor, which is a position in one server's feed.
         static let isAttached = Flags(rawValue: 2)
-        /// The consumer's states may be newer than its `LogProgress` entries say.
+        /// The consumer is midway through a backlog of states. A state is a key's current value, so
+        /// it may include records that `LogProgress` does not count yet.
         static let isInexact = Flags(rawValue: 4)
         /// The consumer needs the whole scope again (a reset), or is still receiving it.
         static let isResetting = Flags(rawValue: 8)
@@ -79,7 +80,8 @@ struct ScopeMarker: Hashable, Sendable {
 
     /// Identifies the keys that the consumer receives; the progress says nothing about others.
     var filter: UInt64
-    /// A counter in the event ids of states. It is unrelated to writer generations.
+    /// Hashed into the event IDs of states. It grows at a reset and whenever a key may revert to an
+    /// earlier state, which the consumer would otherwise drop as a duplicate.
     var generation: UInt64 = 0
     var flags: Flags = []
 

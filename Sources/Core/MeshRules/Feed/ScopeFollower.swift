@@ -4,17 +4,16 @@ package import MeshCore
 internal import MeshReplication
 package import MeshTrust
 
-/// What a server holds of a scope, for comparison with a consumer's progress.
+/// What a server stores of a scope, for comparison with a consumer's progress.
 package struct ScopeSnapshot {
     let heads: [(log: LogName, head: LogHead)]
+    /// The last sequence numbers that authors have declared for their finished logs.
     let summarised: [Author: UInt64]
     let revoked: RevokedLogs
     let isRepairing: Bool
     let writer: Author
 
-    /// - Parameters:
-    ///   - heads: In the order in which the logs are to be scanned.
-    ///   - writer: This server in its current writer generation.
+    /// - Parameter heads: In the order in which the logs are to be scanned.
     package init(
         heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64], revoked: RevokedLogs,
         isRepairing: Bool, writer: Author
@@ -27,16 +26,19 @@ package struct ScopeSnapshot {
 /// Decides which events of one scope a connection to the change feed receives. An event carries
 /// either a log entry or a *state*, which is the merged value of a key.
 ///
-/// A consumer's *cursor* is a position in one server's feed, and the consumer is *attached* if it
-/// has everything up to there. Its *frontier* in a log is the sequence number up to which it has
-/// that log. For a consumer that comes from another server, the follower first scans the logs from
-/// those frontiers up to the cursor, and then streams from the local feed. If this server lags so
-/// that the consumer's state would regress, the follower waits. If the wait times out or the
-/// histories differ, it sends a *reset*: the whole scope. See the article `FeedProgress`.
+/// A consumer's cursor is a position in one server's feed, so after a failover it is replaced by
+/// the end of the local feed. The follower scans each log for the unread records up to that cursor,
+/// and then streams the feed. If this server lags and would send older states than the consumer
+/// has, it waits. After a timeout, or if the histories differ, it resends the whole scope (a
+/// *reset*). See the article `FeedProgress`.
+///
+/// For example, a log ends at 9 (`head.frontier`), but record 5 is corrupt. Only 1 to 4 can be sent
+/// without a gap (`head.delivered`), so the consumer's `frontier` stops at 4 while its
+/// `highestDelivered` reaches 9.
 package struct ScopeFollower: Sendable {
     /// How long to wait without progress for records that the consumer has and this server lacks.
     package static let timeout = Duration.seconds(60)
-    /// The same for a scope of which this server holds nothing, as while it is being filled.
+    /// The same for a scope of which this server stores nothing, as when the server is new.
     package static let timeoutWhenEmpty = Duration.seconds(3600)
 
     private enum Phase: Equatable {
@@ -47,16 +49,14 @@ package struct ScopeFollower: Sendable {
     }
 
     private let scope: Scope
-    /// What the consumer has received.
     package var progress: ScopeProgress
     private var phase = Phase.new
     /// The logs to scan, the current one last.
     private var unscanned: [Author] = []
-    /// The last record of the current log that was scanned.
     private var scanned: UInt64?
-    /// The current log's first record that lies after the cursor, and so will be streamed later.
+    /// The current log's first record that will be streamed instead of scanned; `.max` for none.
     private var deferred = UInt64.max
-    /// The logs in which the consumer's frontier may be behind this server's, until `settle` runs.
+    /// The logs in which the consumer may be behind this server, until `finishCatchUp` runs.
     private var unsettled: Set<Author> = []
 
     /// Starts from a consumer's progress. Call `plan` next.
@@ -83,7 +83,6 @@ package struct ScopeFollower: Sendable {
         deadline != nil || dot.map { progress.isAhead(in: $0.author) } ?? true
     }
 
-    /// Skips the records that the server holds now.
     package mutating func skip(_ snapshot: ScopeSnapshot) {
         for (log, head) in snapshot.heads {
             progress.advance(log.author, to: head.delivered?.through ?? 0)
@@ -130,6 +129,7 @@ package struct ScopeFollower: Sendable {
         if !cutoffs.isEmpty || !isSame { progress.requireReset() }
         let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
         let until = deadline ?? now + timeout
+        // Wait for missing records until the deadline, but for a repair as long as it takes.
         if (progress.wouldRegress && now < until) || (needsReset && snapshot.isRepairing) {
             progress.detach()
             phase = .waiting(until: now < until ? until : now + timeout)
@@ -140,6 +140,7 @@ package struct ScopeFollower: Sendable {
             items.append(
                 FeedItem(resetOf: scope, generation: progress.generation, isComplete: false))
         }
+        // The feed supplies only what follows the cursor, so earlier unread records need a scan.
         let unread = snapshot.heads.filter {
             $0.head.frontier > progress.frontier(of: $0.log.author)
         }
@@ -165,7 +166,7 @@ package struct ScopeFollower: Sendable {
         unscanned.last.map { Dot(author: $0, sequence: scanned ?? progress.frontier(of: $0)) }
     }
 
-    /// Takes the next live record of the current log.
+    /// Returns the event, if any, for the next live record of the log that is being scanned.
     ///
     /// - Parameter versions: The live versions of its key; nil if the consumer filters it out.
     package mutating func scan(
@@ -179,6 +180,7 @@ package struct ScopeFollower: Sendable {
         }
         let item = versions.flatMap { versions in
             self.item(version, of: versions, wasPassed: { _ in false }) { other in
+                // Whether the stream, this log or a later log will still supply `other`.
                 if other.position > cursor { return !progress.covers(other.dot) }
                 if other.dot.author == dot.author { return other.dot.sequence > dot.sequence }
                 return !progress.covers(other.dot) && unscanned.contains(other.dot.author)
@@ -189,7 +191,7 @@ package struct ScopeFollower: Sendable {
         return item
     }
 
-    /// Notes that the current log has no further live record.
+    /// Call this when the current log has no further live record.
     package mutating func finishLog(head: LogHead) {
         advanceScan(to: head.frontier, head: head)
         _ = unscanned.popLast()
@@ -204,7 +206,7 @@ package struct ScopeFollower: Sendable {
 
     // MARK: Streaming
 
-    /// Takes a record from the feed.
+    /// Returns the event, if any, for the next record of the feed.
     ///
     /// - Parameter versions: The live versions of its key; nil if the consumer filters it out.
     package mutating func take(
@@ -212,6 +214,7 @@ package struct ScopeFollower: Sendable {
     ) -> FeedItem? {
         let (dot, isState) = (version.dot, version.merge != .log)
         if let deadline {
+            // The records that this server lacked are arriving, so extend the wait.
             if progress.isAhead(in: dot.author) {
                 phase = .waiting(until: max(deadline, now + Self.timeout))
             }
@@ -230,7 +233,7 @@ package struct ScopeFollower: Sendable {
         return item
     }
 
-    /// Takes the notice that records of a key were removed without a successor.
+    /// Returns a key's new state after some of its records were removed without a successor.
     ///
     /// - Parameter versions: The live versions of the key; nil if the consumer filters it out.
     package mutating func takeRemoval(
@@ -267,7 +270,9 @@ package struct ScopeFollower: Sendable {
         return FeedItem(stateOf: key, versions, generation: progress.generation)
     }
 
-    /// A retried log entry is sent once, and a state is sent with the last of its versions.
+    /// Avoids redundant events for a key with several live versions. If two servers stored the same
+    /// retried log entry, only the first is sent. A state merges all versions, so it is sent only
+    /// when the last of them is reached.
     package static func needsEvent(
         _ version: StoredVersion, among versions: [StoredVersion],
         wasSent: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
@@ -282,9 +287,8 @@ package struct ScopeFollower: Sendable {
 
     // MARK: Catching up
 
-    /// Moves the frontiers to the heads, once the feed has no further entry.
-    ///
-    /// - Returns: The end of a reset.
+    /// Advances the progress to the ends of the logs, once the feed has no further entry. Returns
+    /// the event `complete` if this finishes a reset.
     package mutating func settle(
         head: (LogName) throws -> LogHead, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> FeedItem? {

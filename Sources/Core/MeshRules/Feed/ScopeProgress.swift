@@ -7,11 +7,11 @@ package import MeshTrust
 /// What one change-feed consumer has received of one scope. It consists of sequence numbers per
 /// log, so it is valid at every server, whereas a cursor is a position in one server's feed.
 ///
-/// A *state* is the merged value of a key, as opposed to a log entry. A *reset* sends the whole
-/// scope again. A log's *frontier* is the sequence number up to which there is no gap. The article
-/// `FeedProgress` explains the rules.
+/// A consumer receives log entries or *states*, the merged values of keys. If a server cannot tell
+/// which states the consumer has, it resends the whole scope (a *reset*). The consumer stores its
+/// progress as name/value pairs: one per log, one for erasures, and one for the flags of the scope
+/// (`ScopeStatus`). The article `FeedProgress` explains the rules.
 package struct ScopeProgress: Sendable {
-    /// Whether this server can use the consumer's cursor.
     package enum Cursor: Sendable {
         /// The feed continues from it.
         case valid
@@ -31,16 +31,15 @@ package struct ScopeProgress: Sendable {
     package var erasures = ErasureProgress()
     private var storedErasures = ErasureProgress()
     private var changedLogs: Set<LogTag> = []
-    /// Logs of which the consumer has received more than this server holds.
     private var lagging: Set<LogTag> = []
-    /// Whether the consumer's snapshot is over, so that it expects every further entry.
+    /// Whether the consumer has caught up once, and so expects every further log entry.
     package var expectsAll: Bool = false
     private var skipped: [Author: [ClosedRange<UInt64>]] = [:]
 
     /// The progress of a consumer that has received nothing.
     package init(filter: UInt64) { marker = ScopeMarker(filter: filter) }
 
-    /// Reads a checkpoint's progress. Returns nil if it names a log that is not among `held`.
+    /// Reads a checkpoint's progress. Returns nil if it names a log that is not in `storedLogs`.
     package init?(_ checkpoint: Checkpoint, in scope: Scope, held: [LogName]) {
         self.init(filter: 0)
         for log in held {
@@ -51,7 +50,7 @@ package struct ScopeProgress: Sendable {
         guard logs.count == checkpoint.counts[scope] ?? 0 else { return nil }
     }
 
-    /// Adds an entry that the consumer has stored. Returns false if it is malformed.
+    /// Adds a name/value pair that the consumer has stored. Returns false if it is malformed.
     package mutating func restore(_ name: String, _ value: String) -> Bool {
         if name == ScopeMarker.name {
             storedMarker = ScopeMarker(value)
@@ -67,7 +66,7 @@ package struct ScopeProgress: Sendable {
         return true
     }
 
-    /// Returns the entries that have changed since the last call; nil removes one.
+    /// Returns the name/value pairs that have changed since the last call; nil removes one.
     package mutating func takeChanges() -> [String: String?] {
         var changes: [String: String?] = [:]
         for tag in changedLogs { changes[tag.text] = .some(logs[tag]?.text) }
@@ -77,14 +76,14 @@ package struct ScopeProgress: Sendable {
         return changes
     }
 
-    /// Returns the expected sequence numbers that were passed without a record since the last call.
+    /// Returns the sequence numbers that delivery has jumped over since the last call, such as 4
+    /// and 5 if entry 6 followed entry 3. The caller reports those that have expired.
     package mutating func takeSkipped() -> [Author: [ClosedRange<UInt64>]] {
         exchange(&skipped, with: [:])
     }
 
-    /// Whether this server lacks records that the consumer has received.
     package var isAhead: Bool { !lagging.isEmpty }
-    /// A counter in the event ids of states. It is unrelated to writer generations.
+    /// Hashed into the event IDs of states. See `renewEventIDs`.
     package var generation: UInt64 { marker.generation }
     /// Whether the consumer has received everything up to the cursor.
     package var isAttached: Bool { marker.flags.contains(.isAttached) }
@@ -97,22 +96,22 @@ package struct ScopeProgress: Sendable {
 
     /// The sequence number up to which a log was delivered without a gap.
     package func frontier(of author: Author) -> UInt64 { logs[LogTag(author)]?.through ?? 0 }
-    /// The highest sequence number of a log that was delivered.
     package func highest(of author: Author) -> UInt64 { logs[LogTag(author)]?.highest ?? 0 }
     /// Whether a record lies within the frontier of its log.
     package func covers(_ dot: Dot) -> Bool { dot.sequence <= frontier(of: dot.author) }
-    /// Whether the consumer has received more of a log than this server holds.
+    /// Whether the consumer has received more of a log than this server stores.
     package func isAhead(in author: Author) -> Bool { lagging.contains(LogTag(author)) }
 
     // MARK: Resuming
 
-    /// Decides which parts of the stored progress hold for a new connection.
+    /// Decides which parts of the stored progress remain valid for a new connection.
     ///
-    /// - Parameter filter: Nil if the connection leaves this scope out.
+    /// - Parameter filterHash: Identifies the selected keys; nil if the scope is not selected.
     package mutating func resume(with cursor: Cursor, filter: UInt64?) {
         if isAttached { expectsAll = true }
         if cursor != .valid || filter == nil { detach() }
         let filter = filter ?? marker.filter
+        // Without a valid cursor, the sequence numbers must show which states the consumer has.
         let areStatesUnknown =
             switch cursor {
             case .valid: false
@@ -126,10 +125,9 @@ package struct ScopeProgress: Sendable {
     /// Treats a cursor that the server accepted as one from another server.
     mutating func discardCursor() { resume(with: .unusable, filter: marker.filter) }
 
-    /// Notes that the cursor moves on without this scope.
+    /// All scopes share one cursor. Call this if it may pass undelivered records of this scope.
     package mutating func detach() { marker.flags.remove(.isAttached) }
 
-    /// Notes that only a reset can bring the consumer up to date.
     package mutating func requireReset() { marker.flags.insert(.isResetting) }
 
     /// Forgets what was delivered.
@@ -162,9 +160,9 @@ package struct ScopeProgress: Sendable {
     /// Finds the logs in which this server lags behind the consumer.
     ///
     /// - Parameters:
-    ///   - summarised: The end of each old log, as its author has declared in a lineage summary. If
-    ///     such a log is not in `heads`, it has no live records.
-    ///   - commit: The id of the commit that holds a record; nil if it is no longer stored.
+    ///   - declaredEnds: The last sequence numbers that authors have declared for their finished
+    ///     logs. If such a log is not in `heads`, it has no live records.
+    ///   - commitHash: Looks up the commit that contains a record; nil if it is no longer stored.
     /// - Returns: False if the consumer has read another branch of a forked log.
     package mutating func compare(
         with heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64],
@@ -181,6 +179,7 @@ package struct ScopeProgress: Sendable {
         }
         for (tag, progress) in logs {
             guard let (log, head) = held[tag] else {
+                // A finished log was dropped on purpose. Any other absent log has yet to arrive.
                 if summarisedEnds[tag] ?? 0 >= progress.highest {
                     set(nil, for: tag)
                 } else {
@@ -203,8 +202,9 @@ package struct ScopeProgress: Sendable {
 
     // MARK: Advancing
 
-    /// Notes that a record was delivered, or needs no event of its own.
+    /// Call this when a record was delivered, or needs no event of its own.
     package mutating func note(_ dot: Dot, isState: Bool) {
+        // A state is a key's current value, so it may include records that are not counted yet.
         if isState { marker.flags.formUnion([.hasStates, .isInexact]) }
         skip(dot.author, through: max(dot.sequence, 1) - 1)
         let tag = LogTag(dot.author)
@@ -214,7 +214,7 @@ package struct ScopeProgress: Sendable {
         if dot.sequence == progress.through + 1 { advance(dot.author, to: dot.sequence) }
     }
 
-    /// Notes that every live record of a log up to `sequence` was delivered.
+    /// Call this when every live record of a log up to `sequence` was delivered.
     package mutating func advance(_ author: Author, to sequence: UInt64) {
         let tag = LogTag(author)
         var progress = logs[tag] ?? LogProgress()
@@ -227,7 +227,7 @@ package struct ScopeProgress: Sendable {
         set(progress, for: tag)
     }
 
-    /// Notes that the consumer wants no record of a log up to `sequence`, even past a hole or fork.
+    /// Skips a log up to `sequence`, even past a corrupt record or a fork. The frontier stays.
     mutating func pass(_ author: Author, upTo sequence: UInt64) {
         guard sequence > highest(of: author) else { return }
         var progress: LogProgress = logs[LogTag(author)] ?? LogProgress()
@@ -246,10 +246,10 @@ package struct ScopeProgress: Sendable {
         set(progress, for: tag)
     }
 
-    /// Gives new ids to the states that follow, because one of them may have been sent before.
+    /// Gives later states new event IDs, so that the consumer does not drop a repeated one.
     package mutating func renewStateIDs() { marker.generation &+= 1 }
 
-    /// Notes that the consumer has exactly what this server holds. This completes a reset.
+    /// Call this when the consumer has exactly what this server stores. It completes a reset.
     package mutating func settle() {
         marker.flags.subtract([.isInexact, .isResetting])
         if lagging.isEmpty { marker.flags.insert(.isAttached) }

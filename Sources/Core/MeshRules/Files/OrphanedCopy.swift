@@ -7,6 +7,7 @@
 package struct OrphanedCopy: Sendable {
     /// Who wrote the copy's marker.
     package enum Writer: Sendable {
+        /// This server, in the logs that it is still appending to.
         case thisGeneration
         /// This server may have been restored since, and lack a head that its peers have.
         case earlierGeneration
@@ -19,7 +20,6 @@ package struct OrphanedCopy: Sendable {
     package static let takeoverFactor: Int = 6
 
     private let writer: Writer
-    /// Whether the marker says that the upload has finished.
     private let isClosed: Bool
 
     package init(writer: Writer, isClosed: Bool) {

@@ -5,8 +5,8 @@ package import MeshReplication
 extension LogHead {
     /// How much of this log a consumer of the whole change feed has received; nil for nothing.
     ///
-    /// That is normally all up to the log's end (`frontier`). It stops before a corrupt record (a
-    /// hole) or a fork, because the consumer has not received the lost record or the other branch.
+    /// That is normally all up to the log's end (`frontier`). It stops before a corrupt record or a
+    /// fork, because the consumer has not received the lost record or the other branch.
     package var delivered: Checkpoint.DeliveredPrefix? {
         let first = min(firstHole ?? .max, forksAt ?? .max)
         if first <= frontier {

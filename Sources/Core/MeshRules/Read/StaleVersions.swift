@@ -10,7 +10,6 @@ package enum StaleVersions {
         var changes: [StoreChange] = []
         for (name, versions) in loaded.keys {
             var generations = ScopeGenerations()
-            // A family is all the logs of one node in one scope.
             for (owner, family) in loaded.families where owner.scope == name.scope {
                 generations[node: owner.node] = family.generations
             }

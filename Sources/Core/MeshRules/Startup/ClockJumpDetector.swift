@@ -56,7 +56,7 @@ package struct ClockJumpDetector: Sendable {
         return hasClockJumped
     }
 
-    /// Notes that a transaction has begun a new generation. A jump during it stays pending.
+    /// Call this when a transaction has begun a new generation. A jump during it stays pending.
     ///
     /// - Returns: Whether the last generation ended because of a jump.
     package mutating func endGeneration() -> Bool {

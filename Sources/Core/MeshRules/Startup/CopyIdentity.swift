@@ -7,7 +7,7 @@ internal import MeshCrypto
 /// subtract only its allotted amount from a bounded counter. A copy may lack the latest
 /// subtractions, so a server that trusted it could subtract that amount twice.
 package struct CopyIdentity: Sendable {
-    /// A stored value for which `continues` is always false.
+    /// Stored while a server catches up. It matches no identity, so a restart has to catch up too.
     package static let unconfirmed: [UInt8] = [0]
 
     private let copyID: UInt64
@@ -35,11 +35,14 @@ package struct CopyIdentity: Sendable {
     package func continues(_ stored: [UInt8]?) -> Bool {
         guard let stored else { return !isNewOrRestored }
         let own: [UInt8] = encoded
+        // The last byte is `isNewOrRestored`. If it is set only now, a restore came in between.
         guard stored.count == own.count, !isNewOrRestored || stored.last == own.last else {
             return false
         }
+        // The other bytes are the certificate's hash and the copy ID.
         if stored.dropLast() == own.dropLast() { return true }
-        // An approval or a new enrolment rewrites the certificate, which changes the copy ID too.
+        // A copy ID may include the certificate file's change time, to detect copied files. So a
+        // different ID is expected if an approval or enrolment has replaced the certificate.
         return !isNewOrRestored && !stored.starts(with: certificate)
     }
 }

@@ -30,8 +30,8 @@ package struct StoredStart: Sendable {
 
 /// How far a process has written, kept in memory that outlives the process but not a reboot.
 ///
-/// A power loss erases the mark, and a restored disk is behind it. So if the store matches the
-/// mark, it has everything that the previous process wrote.
+/// A power loss erases the watermark, and a restored disk is behind it. So a store that matches it
+/// has everything that the previous process wrote.
 package struct StartMark: Hashable, Sendable {
     /// The feed epoch, which each start chooses at random.
     package let epoch: [UInt8]
@@ -61,17 +61,17 @@ package struct StartDecision: Hashable, Sendable {
     package let incarnation: Incarnation
     package let epoch: [UInt8]
 
-    /// Continues the previous writer generation, and so its logs, only if the store matches `mark`.
+    /// Keeps the previous writer generation, and so its logs, if the store matches `watermark`.
     ///
     /// Otherwise writes may have been lost, and a new generation keeps their sequence numbers from
-    /// being reused. The check cannot detect a VM snapshot that includes memory, because the mark
-    /// is restored with the disk. Every start begins a new feed epoch.
+    /// being reused. The check cannot detect a VM snapshot that includes memory, because the
+    /// watermark is restored with the disk. Every start begins a new feed epoch.
     ///
     /// - Parameters:
     ///   - stored: Nil for an empty store.
     ///   - random: 24 random bytes.
     ///   - wall: Milliseconds since 1970.
-    ///   - memory: Simulates a process that resumes from a memory snapshot; nil for a real start.
+    ///   - resumedState: Simulates resuming from a memory snapshot; nil for a real start.
     package init(
         _ stored: StoredStart?, mark: StartMark? = nil, node: NodeID, random: [UInt8],
         wall: UInt64, memory: StoredStart? = nil

@@ -42,12 +42,12 @@ public struct ChangeService: Sendable {
                 return StoreError.unknownNamespace(name).description
             }
         }
-        // With `share` set, this shard serves one range of sites, which may hold none of these.
+        // A shard of the centre serves only `siteRange`, so it may lack the requested sites.
         return try ScopeResolver(store: store).resolve(
             namespaces: filter.namespaces, sites: filter.share == nil ? filter.sites.sorted() : [])
     }
 
-    /// Reads the database.
+    /// Opens the feed for a consumer that stores only a cursor. Reads the database.
     package func reader(
         _ filter: ChangeFilter, since text: String?, follows: Bool
     ) throws -> ChangeReader {
@@ -64,9 +64,10 @@ public struct ChangeService: Sendable {
         return ChangeReader(connection: connection, bookmarks: store.bookmarks, filter: filter)
     }
 
-    /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
+    /// Opens the feed for a consumer that also stores its progress in each log, which any server
+    /// can resume. `request` is the JSON of a `FeedRequest`. Reads the database.
     ///
-    /// - Parameter share: limits the feed to the range of sites of one shard of the centre.
+    /// - Parameter siteRange: limits the feed to the sites of one shard of the centre.
     package func pager(
         for request: [UInt8], access: Access, share: SiteRange? = nil
     ) throws -> (pager: FeedPager, warning: String?) {
@@ -110,7 +111,7 @@ public struct ChangeService: Sendable {
         return (try excludingFormerGroups(filter), warning)
     }
 
-    /// Hides the records of groups that this site has left, which are still on disk.
+    /// Refuses or hides the records of site groups that this site has left. They are still on disk.
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
         for name in filter.namespaces { try ScopeResolver(store: store).refuseWithdrawn(name) }
         var filter = filter

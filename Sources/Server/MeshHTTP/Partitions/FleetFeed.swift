@@ -8,8 +8,9 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Merges the paged change feeds of all shards of the centre. Each shard (partition) supplies the
-/// scopes of its share, which is a hash range of sites.
+/// Merges the change feeds of all shards of the centre into one. Each hash range of sites is
+/// assigned to a shard, and is read with a request of its own. The merged cursor has one position
+/// for each range.
 struct FleetFeed: Sendable {
     /// The interval for retrying an unavailable shard and for checking the shard map for changes.
     private static let retryDelay = Duration.seconds(1)
@@ -21,13 +22,13 @@ struct FleetFeed: Sendable {
 
     private let forwarder: ShardForwarder
     private let shares: [PartitionMap.Share]
-    /// The request of each share.
+    /// The client's request, narrowed to each range in `assignments`.
     private let calls: [Call]
     private let start: FleetCursor
     private let follows: Bool
     private var partitions: PartitionService { forwarder.resources.partitions }
 
-    /// Splits the request by range and validates each part, which reads the database.
+    /// Splits the request by range and validates the results, which reads the database.
     init(_ call: Call, forwarder: ShardForwarder) throws {
         let resources: Resources = forwarder.resources
         let request = try call.request.json(
@@ -78,7 +79,8 @@ struct FleetFeed: Sendable {
 
     /// One task writes all pages, so no cursor can overtake the events that it covers.
     private func merge(into writer: ResponseWriter) async throws {
-        // The stream stays small: each reader waits on `written` before yielding its next event.
+        // The stream stays small, as each reader waits until its last event has been written. An
+        // element is the index of a range and its event, or nil at the end of that range's feed.
         let (events, sink) = AsyncThrowingStream.makeStream(of: (Int, Event?).self)
         let written = shares.map { _ in AsyncStream.makeStream(of: Void.self) }
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -91,7 +93,8 @@ struct FleetFeed: Sendable {
                             for await _ in written[index].stream { return }
                             throw CancellationError()
                         }
-                        // The shard's feed has ended. A follower must reconnect with its progress.
+                        // The shard's feed has ended. If the client follows new changes, end the
+                        // whole response, so that it reconnects with its progress.
                         if follows { sink.finish() } else { sink.yield((index, nil)) }
                     } catch { sink.finish(throwing: error) }
                 }
@@ -128,7 +131,7 @@ struct FleetFeed: Sendable {
         }
     }
 
-    /// Reads one share's feed. Until that has begun, a failure is reported and retried.
+    /// Reads one range's feed. Until that has begun, a failure is reported and retried.
     private func read(_ index: Int, emit: @escaping @Sendable (Event) async throws -> Void)
         async throws
     {
@@ -145,7 +148,7 @@ struct FleetFeed: Sendable {
                 } catch { failure = error }
             }
             if let produce {
-                // Each part is one page.
+                // A shard writes each page as one chunk.
                 return try await produce(
                     ResponseWriter { part in
                         let page = try MeshJSON.decode(

@@ -13,12 +13,13 @@ extension FeedSubscription {
             var (count, oldest) = (UInt64(0), FeedPosition.end)
             for scope in try snapshot.scopes() where filter.includesScope(scope) {
                 for (log, head) in try snapshot.heads(in: scope, limit: .max) {
+                    // A reset sends everything again, so the whole log counts.
                     let read = resets ? 0 : scopes[scope]?.highest(of: log.author) ?? 0
                     guard head.frontier > read,
                         let first = try snapshot.firstFeedPosition(of: log, after: read, limit: 1)
                             .position
                     else { continue }
-                    // Bounded: the guard has checked that the frontier exceeds `read`.
+                    // Bounded: the guard has checked that the log's end exceeds `lastDelivered`.
                     count &+= head.frontier - read
                     oldest = min(oldest, first)
                 }

@@ -8,11 +8,10 @@ internal import Synchronization
 
 /// Reads the change feed for one connection, one snapshot per page.
 ///
-/// A consumer may store its progress in each log. It then has a `ScopeFollower` for each scope. To
-/// *plan* a scope is to choose between streaming the feed, scanning the logs, waiting for missing
-/// records and resending everything (a reset). To *settle* a scope is to advance its progress to
-/// the ends of its logs once the feed has no more entries. A consumer that stores only a cursor has
-/// no followers, and receives the changes in feed order.
+/// There are two kinds of consumer. One stores only a cursor, and receives the changes in feed
+/// order. The other also stores its progress in each log, and gets a `ScopeFollower` per scope.
+/// That follower first *plans*: it chooses between streaming the feed, scanning the logs, waiting
+/// for missing records and resending everything (a reset).
 ///
 /// The cost of a page depends on its content, not on the number of scopes. After an error the value
 /// is unusable, and the consumer resumes from its stored progress.
@@ -23,7 +22,7 @@ package struct PagedFeed: Sendable {
         case newEpoch
         /// A row could not be read. Progress past it would lose the record.
         case corruptRow
-        /// The feed has forgotten deletions that the connection had not reached.
+        /// Old removals were purged from the feed before this connection had read them.
         case outrun
     }
 
@@ -40,6 +39,7 @@ package struct PagedFeed: Sendable {
         /// Whether the snapshot had no further event.
         package fileprivate(set) var isCaughtUp = false
         private var byteCount = 0
+        /// Roughly the number of rows read, whether or not they gave an event.
         fileprivate var work = 0
         fileprivate var planned: Set<Scope> = []
         fileprivate var moved: Set<LogName> = []
@@ -71,9 +71,9 @@ package struct PagedFeed: Sendable {
     private let store: StoreReader
     private let filter: FeedSubscription.Filter
     package let epoch: [UInt8]
-    /// The position up to which the feed had forgotten deletions when the connection opened.
+    /// The position up to which removals had been purged from the feed when the connection opened.
     private let horizon: FeedPosition
-    /// This is set if the consumer stores only a cursor.
+    /// Nil for a consumer that stores progress.
     private let start: ConsumerStart?
     private var startsNow: Bool = false
     private let pageSize: Int
@@ -81,10 +81,12 @@ package struct PagedFeed: Sendable {
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
     private var unplanned: [Scope] = []
-    /// The scope whose logs are being scanned. The cursor does not move meanwhile.
+    /// The cursor does not move during a scan.
     private var scanning: Scope?
     private var waiting: Set<Scope> = []
+    /// Scopes whose progress is advanced to the ends of their logs once the feed is exhausted.
     private var unsettled: Set<Scope> = []
+    /// Scopes whose progress may have changed since the last `drainProgress`.
     private var changed: Set<Scope> = []
     private var wantsErasures: Bool = false
     private var wantsErasedKeys: Bool = false
@@ -188,7 +190,7 @@ package struct PagedFeed: Sendable {
         return (PagedCursor(server: store.author.node, epoch: epoch, position: position), entries)
     }
 
-    /// Returns how many log entries the pages since the last call have passed as expired.
+    /// Returns how many log entries had expired before they could be sent, since the last call.
     package mutating func takeExpired() -> [Scope: UInt64] { exchange(&expired, with: [:]) }
 
     private mutating func countExpired(in scope: Scope, from snapshot: any RecordSnapshot) throws {
@@ -330,8 +332,8 @@ package struct PagedFeed: Sendable {
             return page.add(followers[scope]?.take(version, of: versions, at: now))
         }
         if cause != .expired { page.add(followers[scope]?.takeRemoval(of: key, leaving: versions)) }
-        // Withhold an erased key from a consumer that is ahead of this server, as after a restore.
-        // It would also delete the key's later entries, which this server lacks.
+        // After a restore, the consumer may have entries of this key that are newer than the
+        // erasure and missing here. It would delete those too, so it is not told the key.
         let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
         if cause != .erased || !wantsErasures || sendsKey {
             let name = KeyName(scope: scope, key: key)
@@ -351,7 +353,7 @@ package struct PagedFeed: Sendable {
         page.isCaughtUp = true
     }
 
-    /// The erasures of a scope, once the snapshot has no record that they cover.
+    /// The erasures of a scope; nil if there are none, or some of their records are still stored.
     private func completedErasures(in scope: Scope, _ snapshot: any RecordSnapshot) throws
         -> ErasureSet?
     {

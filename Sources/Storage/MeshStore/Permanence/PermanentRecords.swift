@@ -9,8 +9,10 @@ internal import Synchronization
 /// Collects and enforces permanent records: policies, erasures, fleet changes and token
 /// revocations, which stay in force even if their log is revoked, forked or rolled back.
 ///
-/// They arrive in their own logs or as copies from other servers. A token revocation has no
-/// operator's signature, so its copy carries an endorsement, the signature of a central server.
+/// Each server therefore keeps them in a `PermanentSet`, which it saves outside the logs. The
+/// centre also writes *copies* of them to a few sites, which send them back if the centre loses the
+/// originals. Most kinds are signed by an operator. A token revocation is not, so a central server
+/// signs (*endorses*) its copy. A stolen server could endorse any number, so these are limited.
 package struct PermanentRecords: Sendable {
     private typealias Entry = PermanentSet.Entry
 
@@ -64,9 +66,8 @@ package struct PermanentRecords: Sendable {
         try load { PermanentRecord.Kind($0)?.keyPrefix }
     }
 
-    /// Adds what earlier processes have kept, and the copies that other servers have sent.
-    ///
-    /// Call this before a peer can link, and before the root document removes any log.
+    /// Adds the copies from other servers, and the set that the last process saved. Call this
+    /// before a peer can connect, and before the logs of servers with retired keys are removed.
     package func recover() {
         store.attempt("read the copies of permanent records") {
             try load(keyPrefix: CopyCodec.keyPrefix(in:))
@@ -75,7 +76,7 @@ package struct PermanentRecords: Sendable {
             let (entries, lostCount) = try notes.load(known: store.permanentSet.withLock { $0.ids })
             enforce(insert(entries, isSaved: true))
             guard lostCount > 0 else { return }
-            // The code is SQLITE_CORRUPT.
+            // The code is SQLITE_CORRUPT. Messages call the rows of local state "notes".
             throw StoreError.database(code: 11, message: "corrupt notes: \(lostCount)")
         }
         store.attempt("store the permanent records", save)
@@ -86,12 +87,13 @@ package struct PermanentRecords: Sendable {
         let touched: TouchedKeys = outcome.touched
         guard touched.touchesSystemScopes else { return }
         store.permanentSet.withLock { set in
-            // A revocation can remove copies, or close a site whose erasures then need copies.
+            // Tell the `Republisher` what to check. Revoking a server removes the copies that it
+            // wrote, and may leave a site without servers, so that new copies are needed.
             if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.hasGroupAudience) : [])
             set.markChanged(touched.wholeScopes)
-            // Some token revocations are republished only after their token. See `entry(for:)`.
+            // A token revocation may be waiting for its token to arrive. See `entry(for:)`.
             set.markChanged(touched.scopes.filter { $0.namespace == AppToken.namespace })
         }
         guard !touched.permanent.isEmpty else { return }
@@ -119,6 +121,7 @@ package struct PermanentRecords: Sendable {
                 var (page, added): ([KeyState], [Entry]) = ([], [])
                 defer { enforce(added) }
                 repeat {
+                    // The closure could end a page early, which is not needed here.
                     page = try snapshot.list(
                         scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage
                     ) { _ in false }
@@ -130,6 +133,7 @@ package struct PermanentRecords: Sendable {
 
     private func entries(of versions: [StoredVersion], in scope: Scope) -> [Entry] {
         versions.filter { $0.record.kind == .put }.compactMap { version -> Entry? in
+            // Copies are stored in scopes of their own, so any other scope has originals.
             guard CopyCodec.keyPrefix(in: scope) != nil else {
                 let name = KeyName(scope: scope, key: version.record.key)
                 return PermanentRecord(name, body: version.record.body)
@@ -153,10 +157,10 @@ package struct PermanentRecords: Sendable {
         {
             return nil
         }
-        // A central server can endorse copies itself, so it drops a valid endorsement, and the
-        // entry escapes the limit on endorsed entries. A revoked endorser may have been stolen, so
-        // its endorsement stays: the entry counts towards the limit, and is republished only once
-        // the token that it revokes has arrived.
+        // A central server can endorse copies itself, so it drops a trusted endorsement, and the
+        // entry does not count as endorsed. A revoked endorser may have been stolen, so its
+        // endorsement stays. Such entries are limited in number, and each is republished only once
+        // its token has arrived.
         if isCentral, let endorser,
             !store.revoked.contains(endorser)
         {
@@ -165,7 +169,7 @@ package struct PermanentRecords: Sendable {
         return entry
     }
 
-    /// If a key rotation has expelled the endorser, a record known only as a copy is invalid.
+    /// A record known only from a copy is invalid if a key rotation has expelled its endorser.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
         return entry.record.isValid(under: root)
@@ -197,7 +201,8 @@ package struct PermanentRecords: Sendable {
     }
 
     private func enforce(_ entries: [Entry]) {
-        // A copy arrives outside its own scope, so cached tokens and policies are still stale.
+        // An entry without an original came as a copy in another scope, so its commit has not
+        // invalidated the cached tokens and policies.
         defer { if entries.contains(where: { $0.arrival == nil }) { store.caches.invalidateAll() } }
         let added: [PermanentRecord] = entries.map(\.record)
         for scope in Set(added.filter { $0.kind == .erasure }.map(\.name.scope)) {

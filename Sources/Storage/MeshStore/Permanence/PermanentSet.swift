@@ -4,13 +4,12 @@ internal import MeshCore
 internal import MeshRules
 
 /// The known records that stay in force even if their log is removed, such as erasures and token
-/// revocations (see `PermanentRecord`). A record arrives in its author's log, or as a *copy* that
-/// another server has published. Each entry is saved as a *note*, a local and unreplicated row.
+/// revocations. A record arrives in its author's log (the original), or as a backup copy from
+/// another server. The `Republisher` checks this set against the logs, and rewrites what is lost.
 struct PermanentSet {
     struct Entry {
         let record: PermanentRecord
-        /// The record's first position in this server's change feed; nil if only a copy has
-        /// arrived.
+        /// Where the original first appeared in the change feed; nil if only a copy has arrived.
         let arrival: FeedPosition?
         /// A central server's signature that vouches for the copy of a token revocation.
         var endorsement: RecordCopy.Endorsement?
@@ -18,21 +17,20 @@ struct PermanentSet {
         var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
     }
 
-    /// Limits token revocations, the only kind that a server can write without an operator's key.
-    /// It applies to each site, and to all endorsed entries together, because a stolen central
-    /// server can invent sites.
+    /// Limits each site's token revocations, the only kind that needs no operator's key. A stolen
+    /// central server could invent sites, so the total of endorsed entries has the same limit.
     static let tokenRevocationsMax: Int = 65_536
     /// A site's limit per endorsing server, so that a stolen server cannot crowd out the others.
     static let endorsedAtSiteMax: Int = 4096
-    /// One save deletes at most this many notes, because each takes a transaction.
+    /// One save deletes at most this many rows, because each takes a transaction.
     private static let deletionsPerSave: Int = 64
 
     private var entries: [Scope: [Digest: Entry]] = [:]
-    /// The ids of each scope's entries, in the order of their insertion.
     private var order: [Scope: [Digest]] = [:]
-    /// Changes whenever copies that were verified may have been lost, or `order` has shifted.
+    /// The `Republisher` remembers how far along `insertionOrder` it has made copies. Raising this
+    /// number makes it start over, because copies may be lost or the order has shifted.
     private(set) var generation: Int = 0
-    /// The changes that `PermanentNotes` has not stored yet. A nil value is a deletion.
+    /// The changes that `PermanentSetStorage` has not stored yet. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
     private var changed: Set<Scope> = []
     /// The ids of the endorsed entries, by the certificate of their endorser.
@@ -66,9 +64,9 @@ struct PermanentSet {
         return total < Self.tokenRevocationsMax && (isCentral || share < Self.endorsedAtSiteMax)
     }
 
-    /// Adds a record. If it is known already, the earlier arrival position is kept.
+    /// Adds a record. If it is known already, the earlier feed position is kept.
     ///
-    /// - Parameter isSaved: whether the entry comes from the notes.
+    /// - Parameter isSaved: whether the entry was loaded from `PermanentSetStorage`.
     /// - Returns: whether the record is new.
     mutating func insert(_ entry: Entry, isSaved: Bool) -> Bool {
         let (scope, id): (Scope, Digest) = (entry.record.name.scope, entry.record.id)
@@ -112,7 +110,7 @@ struct PermanentSet {
         }
     }
 
-    /// Notes that records of these scopes may have been lost, or may need other copies.
+    /// Asks the `Republisher` to look for lost records and missing copies in these scopes.
     mutating func markChanged(_ scopes: some Sequence<Scope>) {
         for scope in scopes where entries[scope] != nil { changed.insert(scope) }
     }

@@ -46,7 +46,7 @@ struct RepublishSchedule {
 
     /// Starts a pass over the scopes that are due; nil if there are none or a pass is running.
     ///
-    /// - Parameter generation: a counter that changes whenever `verified` may be out of date.
+    /// - Parameter recheckVersion: changes whenever `copiedCounts` may be out of date.
     mutating func begin(at now: Instant, generation: Int) -> [Scope]? {
         guard !isRunning, pendingWrites == 0 else { return nil }
         if generation != self.generation { (self.generation, verified) = (generation, [:]) }

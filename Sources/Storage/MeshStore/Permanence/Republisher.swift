@@ -9,12 +9,13 @@ internal import Synchronization
 /// Rewrites the permanent records that the logs have lost, and copies them to other sites.
 ///
 /// Such records, like erasures and policies, must stay in force even if their log is revoked or
-/// rolled back. `RecordPlacement` decides where each one belongs. A *copy* carries such a record in
-/// another scope. An entry's `arrival` is nil if this server has seen only a copy. The copy of a
-/// token revocation needs the signature of a central server, its *endorser*.
+/// rolled back, so each server remembers them in its `PermanentSet`. An entry there has no
+/// `originalPosition` if only a copy has arrived. The copy of a token revocation needs the
+/// signature of a central server, its *endorser*.
 package final class Republisher: Sendable {
     /// The writes of one pass, each with the scope of its permanent record.
     private struct Pass {
+        /// Decides which sites get copies, and where a lost record is written.
         let placement: RecordPlacement
         let now: Instant
         var writes: [(source: Scope, request: WriteRequest)] = []
@@ -24,7 +25,7 @@ package final class Republisher: Sendable {
 
     /// This changes whenever an input of the placement does.
     private struct PlacementVersion: Equatable {
-        /// Every revocation and every hourly full check raises the permanent set's generation.
+        /// Raised whenever a server is revoked, and by the hourly full check.
         let generation: Int
         let certificates: Int
         let fleetChanges: Int
@@ -105,7 +106,7 @@ package final class Republisher: Sendable {
     private func placement(for scopes: [Scope]) throws -> RecordPlacement? {
         let own: Certificate = store.identity.certificate
         guard !store.revoked.contains(own) else { return nil }
-        // Policies and fleet changes are held everywhere, so they need no directory of the sites.
+        // Every server stores policies and fleet changes, so they need no list of the sites.
         if own.ticket.isCentral, scopes.contains(where: { $0.audience != .all }) {
             return try placementAmongSites()
         }
@@ -129,8 +130,9 @@ package final class Republisher: Sendable {
     }
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {
-        // Fleet changes need no copies, so there is nothing to do while the logs hold them all.
-        // The set has every stored change, so equal counts prove that. Scrubbing finds corruption.
+        // Changes to the fleet's configuration need no copies, so only a loss matters. The set
+        // includes every stored change, so equal counts mean that none is lost. Corrupt rows are
+        // left to the scrubber.
         if scope == FleetChange.scope,
             store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleet.storedCount
         {
@@ -143,6 +145,8 @@ package final class Republisher: Sendable {
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.arrival == nil }
         let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(entries)
+        // 1. Rewrite lost records in their own scope. A site that may not write there sends the
+        // centre a copy instead, after giving it time to rewrite them itself.
         let lost: [PermanentRecord] = missing.filter { !orphans.contains($0) }
         if let target = pass.placement.targetIfLost(in: scope),
             target == .original
@@ -154,6 +158,7 @@ package final class Republisher: Sendable {
                 if try add(record, at: target, to: &pass) { pass.budget -= 1 }
             }
         }
+        // 2. Continue copying to backup sites, and to sites that have left the scope's group.
         for target in isPostponed ? [] : pass.placement.copies(for: scope) {
             let verified: Int = schedule.withLock { $0.verified[scope]?[target] ?? 0 }
             let next: ArraySlice<PermanentSet.Entry> = entries.dropFirst(verified).prefix(
@@ -164,6 +169,7 @@ package final class Republisher: Sendable {
             pass.budget -= next.count
             schedule.withLock { $0.verified[scope, default: [:]][target] = verified + next.count }
         }
+        // 3. Forget the orphans whose original was once stored here and has been removed.
         guard !isCatchingUp else { return }
         store.permanentSet.withLock { set in
             let junk: [PermanentRecord] = missing.filter {
@@ -173,11 +179,11 @@ package final class Republisher: Sendable {
         }
     }
 
-    /// Finds the records that are in no log, and the orphans: revocations of unknown tokens.
+    /// Finds the records that are in no log, and the *orphans*: revocations of unknown tokens.
     ///
-    /// Orphans are not republished, so revoking a stolen server removes the junk that it wrote. A
-    /// revocation known only from a copy is no orphan, because its token may be at an offline site.
-    /// A central server makes no such exception if the copy's endorser is revoked.
+    /// A stolen server may invent tokens and revoke them. Orphans are not republished, so they
+    /// vanish with that server's logs. A record known only from a copy is exempt, because its token
+    /// may be at an offline site. At the centre, that exemption requires a trusted endorser.
     private func inspect(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
@@ -188,6 +194,7 @@ package final class Republisher: Sendable {
                 if !record.isAmong(try snapshot.versions(of: record.name).map(\.held)) {
                     missing.append(record)
                 }
+                // A central server keeps an endorsement only if the endorser was revoked.
                 let isSuspect: Bool =
                     entry.endorsement != nil && store.identity.certificate.ticket.isCentral
                 if entry.arrival != nil || isSuspect, let token = record.revokedToken,
@@ -200,7 +207,7 @@ package final class Republisher: Sendable {
         }
     }
 
-    /// - Returns: false for a copy that is stored already, or that no reader would accept.
+    /// Adds a write to the pass. Returns false for a copy that is already stored or unverifiable.
     private func add(
         _ record: PermanentRecord, at target: RecordPlacement.Target, to pass: inout Pass
     ) throws -> Bool {
@@ -220,6 +227,8 @@ package final class Republisher: Sendable {
         return true
     }
 
+    /// Returns nil if the record needs an endorsement, and this server can neither give nor relay
+    /// one.
     private func verifiableCopy(of record: PermanentRecord) -> RecordCopy? {
         guard record.kind == .tokenRevocation else { return RecordCopy(record) }
         let own: Certificate = store.identity.certificate

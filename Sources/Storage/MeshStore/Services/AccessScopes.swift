@@ -14,7 +14,7 @@ internal import Synchronization
 package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()
-        /// What a peer was last seen to hold of each unconfirmed scope, for `recheck` to compare.
+        /// A peer's last Merkle roots for each unconfirmed scope, which `recheck` compares again.
         fileprivate var awaited: [Scope: ScopeAgreement] = [:]
     }
 
@@ -28,7 +28,6 @@ package struct AccessScopes {
     }
     private var catchUp: CatchUp { store.accessState.withLock { $0.catchUp } }
 
-    /// Everything that the database may lack.
     package var missing: MissingRecords { catchUp.missing(after: rebuilds) }
 
     package var unconfirmed: [Scope] {
@@ -66,15 +65,15 @@ package struct AccessScopes {
         }
     }
 
-    /// Records that a new or restored database holds all that its peers hold.
+    /// Call this when a new or restored database has everything that its peers have.
     package func finish() {
         store.accessState.withLock { ($0.catchUp.isNewOrRestored, $0.awaited) = (false, [:]) }
     }
 
-    /// Records that there is no other copy of a scope to wait for.
+    /// Treats a scope as complete, because no other server can supply it.
     package func confirm(_ scope: Scope) { note(.confirmed, of: scope) }
 
-    /// Checks whether the records that a peer was seen to hold have arrived.
+    /// Checks whether the records that a peer was seen to have are now stored here too.
     package func recheck() throws {
         let awaited = store.accessState.withLock { $0.awaited }
         if awaited.isEmpty { return }
@@ -93,6 +92,7 @@ package struct AccessScopes {
             guard let evidence = try Self.evidence(in: agreement, for: scope, index) else {
                 continue
             }
+            // A comparison can be repeated later only if the peer sent its Merkle roots.
             note(evidence, of: scope, awaiting: agreement.isRepeatable ? agreement : nil)
         }
     }

@@ -128,7 +128,7 @@ package struct CertificateDirectory: Sendable {
         try store.read { try $0.certificates() + $0.retiredCertificates() }
     }
 
-    /// Restores certificates from their copies in the `NoteStore`, and vice versa. Peers may all
+    /// Restores certificates from their copies in the local state, and vice versa. Peers may all
     /// lack a removed server's certificate, and without it new nodes reject that server's records.
     package func repairCopies() {
         func byHash(_ list: [[UInt8]]) -> [Digest: [UInt8]] {

@@ -6,10 +6,10 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// The resume point of a change-feed consumer that has received every change so far.
+/// The content of a cursor: where a change-feed consumer resumes after receiving every change.
 ///
-/// A feed position is valid at only one server. A checkpoint lists the last delivered sequence
-/// number of each log, and those numbers are the same at every server.
+/// It has two parts, because a feed position is valid at only one server. The *checkpoint* lists
+/// the last delivered sequence number of each log, and those are the same at every server.
 package struct Bookmark: Sendable {
     /// The last change of this server's feed.
     package let position: FeedPosition
@@ -47,8 +47,8 @@ struct BookmarkCache {
 
 /// Where a consumer that stores only a cursor resumes, and which later changes it already has.
 package struct ConsumerStart: Sendable {
-    /// Until anti-entropy runs, servers can show different values although their logs end alike. So
-    /// a failover resends the values that changed within the longest anti-entropy interval.
+    /// Until anti-entropy runs, two servers at the same sequence numbers can show different values.
+    /// So a failover resends the values that changed within the longest anti-entropy interval.
     fileprivate static let overlap: Duration = .seconds(20)
 
     let position: FeedPosition
@@ -57,8 +57,10 @@ package struct ConsumerStart: Sendable {
 
     package init(at position: FeedPosition) { self.position = position }
 
-    /// Returns nil if the consumer needs no event for an entry. The version that a read returns is
-    /// not skipped for a later sibling, because these consumers may act on an event's cause.
+    /// Returns the event for a feed entry; nil if the consumer needs none.
+    ///
+    /// If concurrent versions A and B arrive in that order, A is skipped only if B is the key's
+    /// value. Otherwise A is sent too, as a consumer may act on the version that an event names.
     func change(
         for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
     ) -> StoredChange? {
@@ -102,11 +104,12 @@ package struct FeedBookmarks: Sendable {
 
     /// Creates the bookmark for a feed position; nil if the feed has later entries.
     ///
-    /// The checkpoint must cover exactly what was delivered. Otherwise, after a failover, the
-    /// consumer could miss a change, or keep one for ever that was lost with this server.
+    /// The checkpoint must cover exactly what was delivered. If it covered more, a failover would
+    /// skip changes. If it covered less, the next server could not notice that the consumer has a
+    /// change which was lost with this server.
     ///
     /// - Parameters:
-    ///   - name: a cache key that identifies `scopes`.
+    ///   - cacheKey: identifies `scopes`.
     ///   - corruptReadsBefore: `corruptReads` from before the changes were read. If it has grown, a
     ///     record may have been skipped, so the bookmark is valid only at this server.
     package func make(
@@ -167,7 +170,8 @@ package struct FeedBookmarks: Sendable {
             for (log, head) in heads {
                 guard let delivered = head.delivered else { continue }
                 checkpoint.set(delivered, of: log)
-                // Only a node's latest log can still grow.
+                // Only a node's latest log can still grow, so those are listed explicitly. If space
+                // runs out, the other fully delivered logs are reduced to checksums.
                 let isLatest = nodes.insert(log.author.node).inserted
                 if isLatest, listedCount < StoreLimits.checkpointLogsListed {
                     listedCount += 1
@@ -181,7 +185,8 @@ package struct FeedBookmarks: Sendable {
             ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
 
-    /// Checks whether a consumer's cursor is usable. `isOwn` says whether this server issued it.
+    /// Classifies a cursor. It is `foreign` if another server issued it, `invalidated` if the feed
+    /// was since purged or restarted, and `rowMissing` if only its own entry is gone.
     func validity(
         of position: FeedPosition, in epoch: [UInt8], isOwn: Bool
     ) throws -> ScopeProgress.Cursor {
@@ -191,7 +196,7 @@ package struct FeedBookmarks: Sendable {
         return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .unverified
     }
 
-    /// Finds where a consumer of some scopes resumes. Returns nil if it has to list them again.
+    /// Finds where a consumer of some scopes resumes. Returns nil if it must reload all records.
     package func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> ConsumerStart? {
@@ -205,18 +210,21 @@ package struct FeedBookmarks: Sendable {
         {
             return start
         }
-        // The consumer lists again, and a cached page must not give it the same expired bookmark.
+        // The consumer reloads, and a cached page must not give it the same expired bookmark.
         if epoch == store.epoch { store.caches.lists.removeAll() }
         return nil
     }
 
-    /// - Parameter own: The consumer's position, if this server issued the checkpoint.
-    /// - Returns: Nil if this server lacks what the consumer has, or if listing is cheaper.
+    /// Translates a checkpoint into a position in this server's feed.
+    ///
+    /// - Parameter localPosition: The consumer's position, if this server issued the checkpoint.
+    /// - Returns: Nil if this server lacks what the consumer has, or if reloading is cheaper.
     private func resume(
         _ checkpoint: Checkpoint, from own: FeedPosition?, _ scopes: (Scope) -> Bool
     ) throws -> ConsumerStart? {
         let end: FeedPosition = store.lastPosition
         return try store.read { snapshot in
+            // 1. A large checkpoint has only checksums for some logs. Match them to local logs.
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
             var ends: [LogName: Checkpoint.DeliveredPrefix] = [:]
             for scope in try snapshot.scopes().filter(scopes) {
@@ -234,6 +242,7 @@ package struct FeedBookmarks: Sendable {
                 let heads = logs[scope] ?? []
                 guard var progress = ScopeProgress(checkpoint, in: scope, held: heads.map(\.log))
                 else { return nil }
+                // 2. Check that this server has the same commits as the consumer.
                 var isVerified: Bool = true
                 let isSameHistory = try progress.compare(with: heads, summarised: [:]) {
                     log, last in
@@ -248,6 +257,7 @@ package struct FeedBookmarks: Sendable {
                     return nil
                 }
                 guard isSameHistory, isVerified, !progress.isAhead else { return nil }
+                // 3. Move back to just before the earliest unread record.
                 for (log, _) in heads {
                     let limit: Int = StoreLimits.changesResumed
                     let unread = try snapshot.firstFeedPosition(

@@ -4,17 +4,17 @@ package import MeshCore
 package import MeshReplication
 internal import MeshRules
 
-/// Reads the *parts* (hidden records) of the files in one scope. Every method reads the database.
+/// Reads the content of the files in one scope. Every method reads the database.
 ///
-/// A file's visible record is its head. Each upload attempt writes a separate copy of the content,
-/// which consists of chunks and a marker record. For garbage collection, this type also finds
-/// copies without a head, and heads without a copy.
+/// Under a file's key there is only a small `FileHead`. The content is in hidden records (*parts*).
+/// Each upload attempt writes its own `FileCopy`: the chunks, and a marker record that says whether
+/// the attempt has finished. For garbage collection and repair, this type also finds content
+/// without a head, and heads without content.
 package struct FileParts: Sendable {
     /// A copy that no live head needs.
     package struct Orphan: Hashable, Sendable {
         package let copy: FileCopy
         package let author: Author
-        /// Whether the marker says that the upload or recovery that wrote the copy has finished.
         package let isClosed: Bool
         /// The servers that have replaced or deleted the file.
         package let successors: Set<NodeID>
@@ -24,7 +24,6 @@ package struct FileParts: Sendable {
     package struct BareHead: Sendable {
         package let head: FileHead
         package let copy: FileCopy
-        /// The servers that have deleted the copy.
         package let collectors: Set<NodeID>
     }
 
@@ -56,6 +55,7 @@ package struct FileParts: Sendable {
             let name = KeyName(scope: scope, key: copy.chunk(index))
             // The chunk is live again if the server that deleted it has since been revoked.
             if let body = try value(of: name.key, snapshot) { return body }
+            // Otherwise, find the record that the chunk's tombstone has superseded.
             var reads = ReadSet()
             for dot in try snapshot.versions(of: name).map(\.held.dot) {
                 reads.undo[LogName(scope: scope, author: dot.author)] = dot.sequence...dot.sequence
@@ -147,7 +147,7 @@ package struct FileParts: Sendable {
             guard head.upload == copy.upload else { continue }
             if try isClosed || isComplete(copy, for: head, snapshot) { return nil }
         }
-        // The head may be among the records that this server has to fetch again.
+        // If the uploader's log is corrupt or forked, the file's head may merely be missing here.
         let log: LogHead = try snapshot.head(of: LogName(scope: scope, author: marker.dot.author))
         guard log.firstHole == nil, isClosed || log.forksAt == nil else { return nil }
         return Orphan(

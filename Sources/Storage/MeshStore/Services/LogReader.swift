@@ -75,7 +75,6 @@ package struct LogReader: Sendable {
         }
     }
 
-    /// The nodes whose losing fork commits are stored.
     package func nodesWithLosers() throws -> [NodeID] {
         try source.read { try $0.nodesWithLosers() }
     }

@@ -9,14 +9,16 @@ internal import Synchronization
 
 /// Plans, stores and reapplies the revocations of servers.
 ///
-/// A revocation cuts off each of the server's logs at a sequence number. It also names inventories,
-/// which are lists of the commits that remain valid.
+/// A revocation cuts off each of the server's logs at a sequence number. A thief could still sign
+/// new commits below that cutoff, so the valid commits are listed in *inventories*. These are
+/// separate records, and a cutoff has only their hashes (`Cutoff.lists`).
 package struct Revocations: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    /// The inventories that a revocation may name, retained from planning until it is signed.
+    /// Keeps inventories from the planning of a revocation until the operator has signed it.
     final class Plans: Sendable {
+        /// For each node, the encoded inventories by their hash.
         fileprivate let lists = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
     }
 
@@ -136,6 +138,8 @@ package struct Revocations: Sendable {
     }
 
     /// Plans a cutoff for each log of a node. `frontier` is the log's last known sequence number.
+    ///
+    /// - Parameter revokedFrom: Unix milliseconds. Nil keeps all stored commits valid.
     package func planCutoffs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cutoff: Revocation.Cutoff, frontier: UInt64)] {

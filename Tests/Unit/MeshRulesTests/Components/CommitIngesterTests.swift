@@ -11,12 +11,11 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
-/// Feeds peers' messages to the rules of one transaction, without a store (see `RulesFixture`). A
-/// *run* is a message that extends a log, and a *fill* supplies commits behind its frontier.
+/// Feeds peers' messages to the rules of one transaction, without a store (see `RulesFixture`).
 ///
-/// The *frontier* is the sequence number up to which a log is known. A record's *context* lists the
-/// records that its writer had seen. `fixture.copy` is a clone of the node under test: it signs
-/// with the same key and in the same writer generation, so it writes to the same log.
+/// A log is known up to a sequence number, its *frontier*. A message either extends the log (a
+/// *run*) or supplies commits before the frontier (a *fill*). `fixture.clone` is a second machine
+/// with the key of the node under test, and writes to the same log.
 @Suite struct `The commit ingester` {
     @Test func `advances the frontier once for a run that arrives twice`() throws {
         var fixture = try RulesFixture()
@@ -42,6 +41,7 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.work.takeChanges().isEmpty)
     }
 
+    /// The record claims to have seen record 9 of another log, which has not arrived.
     @Test func `keeps only the header of a commit whose context is unknown`() throws {
         var fixture = try RulesFixture()
         let record: Record = try fixture.neighbour.record("a", seen: [fixture.copy.dot(9)])
@@ -49,6 +49,7 @@ private let scope: Scope = RulesFixture.registers
         #expect(
             outcome.waitsFor
                 == .record(LogName(scope: scope, author: fixture.copy.author), sequence: 9))
+        // The signed header still shows that the neighbour's log reaches sequence number 1.
         #expect(outcome.provenTo == 1)
         #expect(try fixture.values("a").isEmpty)
     }
@@ -67,16 +68,21 @@ private let scope: Scope = RulesFixture.registers
         let commit: Commit = peer.commit(scope, [try peer.record("a", "old")])
         try fixture.ingest(peer.run([commit]))
         try fixture.write(WriteRequest(scope: scope, writes: [try RulesFixture.put("a", "new")]))
+        // The peer evidently lacks "new", so the outcome asks to send it this node's record 1.
         let successor: StreamRequest = .dots(scope, fixture.copy.author, SyncPart.entries([1]))
         #expect(try fixture.ingest(peer.fill([commit])).evidence == [successor])
     }
 
+    /// Such a commit reveals a clone or a restore, so the node moves to new logs. The fixture
+    /// supplies the ID of their generation in advance.
     @Test func `starts a new writer generation on receiving an own commit that it lacks`() throws {
         var fixture = try RulesFixture()
         try fixture.ingest(fixture.copy.message(scope, [try fixture.copy.record("a")]))
         #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
     }
 
+    /// The clone sends commit 2. Unless that names the hash of this node's commit 1 as its
+    /// predecessor, the clone has another commit 1, which might replace this node's.
     @Test(arguments: [true, false])
     func `rewrites its own record if a clone's successor does not chain to it`(isChained: Bool)
         throws
@@ -122,6 +128,7 @@ private let scope: Scope = RulesFixture.registers
                     lost, with: &fixture.writer, in: &fixture.work, followUps: &fixture.followUps)
         }
         #expect(try fixture.values("a") == ["x", "y"])
+        // The rewrite goes to a new log that claims to have seen nothing, so the winner stays.
         #expect(fixture.writer.author.isInRescueGeneration)
         #expect(fixture.work.counts.rewritten == 1)
     }

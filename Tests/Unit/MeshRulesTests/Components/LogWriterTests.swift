@@ -10,8 +10,10 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
-/// A node that may have lost writes switches to a new writer generation, which has new logs. It
-/// normally also begins a new feed epoch, which invalidates the consumers' cursors.
+/// A node has one log per scope in each *writer generation*. If it may have lost writes, it leaves
+/// the generation in which the transaction began, so that it reuses no sequence number. It normally
+/// also begins a new feed epoch, which invalidates the consumers' cursors. The fixture supplies the
+/// IDs for both in advance.
 @Suite struct `The local author` {
     @Test func `leaves its initial generation only once`() throws {
         var fixture = try RulesFixture()
@@ -43,12 +45,8 @@ private let scope: Scope = RulesFixture.registers
 }
 
 /// The log writer collects a node's records in a draft, and signs the draft as a commit.
-///
-/// Each writer generation has its own log. Its first commit can declare that it has seen (inherits)
-/// a chain of earlier generations, which is called a lineage. A summary is a commit that only lists
-/// a lineage, so that the lineage's logs can be removed. A rescue generation writes records again
-/// that were discarded because the node signed two commits for one sequence number (a fork).
 @Suite struct `The log writer` {
+    /// A generation in which this node wrote before. The IDs of generations are arbitrary.
     private let earlier: WriterGeneration = WriterGeneration(3 << 32)
 
     @Test func `signs the records of a scope in one commit`() throws {
@@ -79,6 +77,8 @@ private let scope: Scope = RulesFixture.registers
         #expect(headers[1].previous == headers[0].id(in: fixture.context.mesh))
     }
 
+    /// The first commit of a new log declares how much of the node's earlier logs it has seen. It
+    /// *inherits* them, so its records supersede theirs.
     @Test func `inherits an intact earlier generation`() throws {
         var fixture = try RulesFixture(ownHeads: [
             earlier: LogHead(frontier: 5, id: .zero, inherits: [])
@@ -97,6 +97,8 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.sign().map(\.header.inherits) == [[]])
     }
 
+    /// A rescue generation rewrites records that lost a fork (two commits for one sequence number).
+    /// If it inherited the forked log, the rewritten records would supersede the winners.
     @Test func `inherits nothing in a rescue generation`() throws {
         var fixture = try RulesFixture(ownHeads: [
             earlier: LogHead(frontier: 5, id: .zero, inherits: [])
@@ -106,6 +108,9 @@ private let scope: Scope = RulesFixture.registers
         #expect(fixture.sign().map(\.header.inherits) == [[]])
     }
 
+    /// A *lineage* is a chain of generations in which each inherits the earlier ones. A *summary*
+    /// is a commit that lists where a lineage's logs end, so that they can be removed. The current
+    /// lineage is still being written to, so the finished one is summarised.
     @Test func `summarises another lineage when its own reaches the length limit`() throws {
         // The limit is two generations, which `first` and `second` have reached. The current
         // generation therefore inherits `earlier`, and its own lineage reaches the limit too.

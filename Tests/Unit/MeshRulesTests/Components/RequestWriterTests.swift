@@ -29,7 +29,7 @@ private let scope: Scope = RulesFixture.registers
                     scope: RulesFixture.counters, writes: [Write(.increment(1), try RecordKey("a"))]
                 )
             ])
-        // The increment is refused as `unnamed`, because it has no idempotency key.
+        // The increment is refused, because it has no idempotency key.
         #expect(throws: WriteRefusal.unnamed(try RecordKey("a"))) { try fixture.write(request) }
         #expect(fixture.work.takeChanges().isEmpty)
     }

@@ -5,21 +5,20 @@ internal import MeshCrypto
 internal import MeshRules
 
 /// Persists the `PermanentSet`: records such as erasures, which stay in force even if their log is
-/// removed. Each is one *note* in the local `NoteStore`, which no revocation, fork or rebuild
-/// affects.
+/// removed. Each is a row in the `LocalStateStore`, which no revocation, fork or rebuild affects.
 struct PermanentNotes {
     let notes: any NoteStore
-    /// Encrypts the notes, because an erasure's key hashes would let a reader test guessed keys.
+    /// Encrypts the rows, because an erasure's key hashes would let a reader test guessed keys.
     let cipher: StorageCipher?
 
     /// Returns the intact entries, and deletes the corrupt ones.
     ///
-    /// - Parameter known: the ids of the records that are known without the notes.
-    /// - Returns: the entries, and the number of corrupt notes whose record is not in `known`.
+    /// - Parameter knownIDs: the records that were already found in the logs.
+    /// - Returns: the entries, and the number of corrupt rows whose record is not among those.
     func load(known: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
         var (entries, lostCount): ([PermanentSet.Entry], Int) = ([], 0)
         for (name, value) in try notes.all(.permanent) {
-            // A note that cannot be decoded is counted below.
+            // A row that cannot be decoded is counted below.
             let entry: PermanentSet.Entry? = try? decode(value)
             if let entry, entry.record.id.array == name {
                 entries.append(entry)
@@ -28,7 +27,7 @@ struct PermanentNotes {
             // Either the name or the value may be the corrupt part.
             let ids: [Digest] = [Digest(name), entry?.record.id].compactMap { $0 }
             if known.isDisjoint(with: ids) { lostCount += 1 }
-            // A note that cannot be deleted is found again at the next start.
+            // A row that cannot be deleted is found again at the next start.
             try? notes.put(.permanent, name, value: nil)
         }
         return (entries, lostCount)
@@ -54,7 +53,7 @@ struct PermanentNotes {
     }
 
     private func decode(_ value: [UInt8]) throws(WireError) -> PermanentSet.Entry {
-        // A note may predate encryption. `load` rejects a corrupt one by its hash.
+        // A row may predate encryption. `load` rejects a corrupt one by its hash.
         var reader = WireReader(cipher?.decrypt(value) ?? value)
         let arrival = FeedPosition(String(decoding: try reader.short(), as: UTF8.self))
         let copy = try RecordCopy(decoding: try reader.take(reader.left))

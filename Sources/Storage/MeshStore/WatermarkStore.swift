@@ -6,21 +6,21 @@ internal import MeshCore
 internal import MeshCrypto
 package import MeshRules
 
-/// Keeps a `StartMark` in memory that outlives a process but not a reboot.
+/// Keeps a `WriteWatermark` in memory that outlives a process but not a reboot.
 ///
-/// The mark records how far the last process wrote. If the database matches it, no write was lost,
-/// and the next process can append to the same logs.
+/// The watermark says how far the last process wrote. If the database matches it, no write was
+/// lost, and the next process can append to the same logs.
 package protocol StartMarkStore: Sendable {
-    /// The last process's mark; nil if it is absent or unreadable.
+    /// The last process's watermark; nil if it is absent or unreadable.
     func read() -> StartMark?
     func write(_ mark: StartMark)
-    /// Releases the mark to the next process.
+    /// Releases the watermark to the next process.
     func unlock()
 }
 
-/// Keeps the mark in a tmpfs directory, such as systemd's `RuntimeDirectory`.
+/// Keeps the watermark in a tmpfs directory, such as systemd's `RuntimeDirectory`.
 ///
-/// A forged mark could make this server reuse sequence numbers, so no other user may write there.
+/// A forged one could make this server reuse sequence numbers, so no other user may write there.
 /// The file is locked, or two processes on copies of one disk would both continue the same logs.
 package final class StartMarkFile: StartMarkStore {
     private static let epochByteCount = 8
@@ -29,7 +29,7 @@ package final class StartMarkFile: StartMarkStore {
 
     private let descriptor: Int32
 
-    /// Opens or creates the mark's file.
+    /// Opens or creates the file.
     ///
     /// - Returns: nil if the directory is not on tmpfs, is writable by others, or is in use.
     package init?(_ path: String) {
@@ -69,7 +69,7 @@ package final class StartMarkFile: StartMarkStore {
 
     package func write(_ mark: StartMark) {
         let bytes = Self.encoded(mark)
-        // A stale mark would match a database that has lost its latest writes.
+        // A stale watermark would match a database that has lost its latest writes.
         if pwrite(descriptor, bytes, bytes.count, 0) != bytes.count { _ = ftruncate(descriptor, 0) }
     }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The categories of a `NoteStore`. The raw values are stored on disk.
+/// The categories of a `LocalStateStore`. The raw values are stored on disk.
 package enum NoteKind: String, CaseIterable, Sendable {
     /// A node's last known address.
     case address
@@ -26,44 +26,41 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case identity
     /// A `PermanentRecord`, by its hash.
     case permanent
-    /// The timers of keys that expire. There may be too many for `NoteStore.all(_:)`.
+    /// The timers of keys that expire. There may be too many for `LocalStateStore.all(_:)`.
     case expiry
     /// Detects a restored or copied database, which may lack decrements of bounded counters.
     case copy
 }
 
-/// Local key-value data beside the records, such as peer addresses. It is never replicated.
-///
-/// An unreadable note counts as absent.
+/// Unreplicated key-value rows, such as peer addresses. An unreadable row counts as absent.
 package protocol NoteStore: Sendable {
-    /// Stores a note; nil deletes it.
+    /// Stores a row; nil deletes it.
     func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws
 
-    /// Stores several notes in one transaction.
+    /// Stores several rows in one transaction.
     func put(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws
 
-    /// Stores a note unless one of that name exists.
     func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
 
-    /// Every note of a kind, ordered by name. There are a few for each known server or log.
+    /// Every row of a kind, ordered by name. There are a few for each known server or log.
     func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])]
 
-    /// The notes of a kind whose names start with `prefix`.
+    /// The rows of a kind whose names start with `prefix`.
     func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [(name: [UInt8], value: [UInt8])]
 
-    /// Those of the named notes that exist, in any order.
+    /// Those of the named rows that exist, in any order.
     func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(name: [UInt8], value: [UInt8])]
 
-    /// The notes of a kind from a name on, ordered by name.
+    /// The rows of a kind from a name on, ordered by name.
     func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )]
 
-    /// Deletes some notes and stores others, in one transaction.
+    /// Deletes some rows and stores others, in one transaction.
     func update(
         _ kind: NoteKind, removing names: [[UInt8]],
         putting notes: [(name: [UInt8], value: [UInt8])]) throws
 
-    /// Closes the notes; later calls throw `StoreError.closed`.
+    /// Later calls throw `StoreError.closed`.
     func close()
 }

@@ -5,11 +5,11 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Records locally that this copy of the database has all decrements of bounded counters (*sales*).
+/// Remembers across restarts that this database has all decrements of bounded counters.
 ///
-/// A copied or restored database may lack some decrements, and could subtract the same units again,
-/// so its server must first catch up with its peers. After a plain restart the stored
-/// `CopyIdentity` matches, and the server need not wait.
+/// A copied or restored database may lack some, and could subtract the same units again, so its
+/// server must first catch up with its peers. It then saves the database's fingerprint
+/// (`CopyIdentity`). After a plain restart that still matches, and the server need not wait.
 package struct CopyNote {
     private static let name: [UInt8] = Array("confirmed".utf8)
 
@@ -17,8 +17,10 @@ package struct CopyNote {
 
     package init(_ store: StoreReader) { self.store = store }
 
-    /// - Parameter origin: identifies this copy of the data directory. If given, it is used instead
-    ///   of the store's copy ID, which even a `chown` would change.
+    /// Tells the store which data directory it runs in, and whether any process has used it before.
+    ///
+    /// - Parameter origin: differs in each copy of the directory. If given, the fingerprint uses it
+    ///   instead of the database's `copyID`, which even a `chown` would change.
     package func identify(origin: String?, isFirstStart: Bool) {
         store.process.setOriginID(origin.map { SeriesAllocator.hash($0) })
         if isFirstStart { store.rights.apply(.firstStart) }
@@ -31,12 +33,13 @@ package struct CopyNote {
             isNewOrRestored: store.accessScopes.isNewOrRestored)
     }
 
-    /// The value that should be stored now.
+    /// The value to save now: the fingerprint, or a placeholder while the server catches up.
     package var current: [UInt8] {
         store.rights.directory.isCatchingUp ? CopyIdentity.unconfirmed : identity.encoded
     }
 
-    /// Call this before the first write, which removes the evidence of a rollback.
+    /// True if the disk was rolled back, the fingerprint has changed, or none was saved and a
+    /// rebuild has lost records. Call this before the first write, which clears `wasRolledBack`.
     package func mayLackSales(stored: [UInt8]?) -> Bool {
         store.process.read { $0.wasRolledBack } || !identity.continues(stored)
             || (stored == nil && store.recovery.withLock { $0 }?.awaitsRefill == true)
