@@ -11,7 +11,7 @@ package struct ContentWatch: Sendable {
     /// The releases of one channel, and what servers have reported about it.
     package struct Channel: Sendable {
         let name: String
-        /// Oldest first, each with the stages that may serve it.
+        /// Oldest first, each with the indexes of the rollout stages that have opened.
         let releases: [(release: Release, openStages: Set<Int>)]
         let statuses: [NodeID: ChannelProgress]
 
@@ -97,7 +97,7 @@ package struct ContentWatch: Sendable {
         }
     }
 
-    /// The state of a server that is not expected to make progress; nil if it is.
+    /// The state that follows from the reported phase; nil if it depends on recent progress.
     ///
     /// - Parameter idle: the time without progress; nil if the server cannot make any.
     private func waiting(
@@ -108,12 +108,15 @@ package struct ContentWatch: Sendable {
         case .failed, .refused: return .failed
         case .active: return pending.isEmpty ? .current : nil
         case .held:
+            // The server waits for its stage to open.
             guard pending.isEmpty else { return nil }
             let target = channel.releases.last { $0.release.number == status.target }
             return target?.release.activateAt ?? "" > localTime ? .scheduled : .held
         case .fetching:
             return idle != nil && status.reason.contains(Self.hoursSetting) ? .held : nil
         case .ready:
+            // The files are downloaded, and await activation or the health check that follows it. A
+            // reason means that the health check could not be started.
             let isProbing = status.target == status.active
             if isProbing, !status.reason.isEmpty { return nil }
             if let due, status.target < due.number { return nil }
@@ -123,6 +126,7 @@ package struct ContentWatch: Sendable {
         }
     }
 
+    /// Whether the next stage is still closed long after the release's soak time (`holdSeconds`).
     private func isStageOverdue(
         _ status: ChannelProgress, in channel: Channel, now: Instant
     ) -> Bool {
@@ -153,7 +157,7 @@ package struct ContentWatch: Sendable {
     }
 }
 
-/// The input of the content rules.
+/// What the health checks need to know about content rollouts.
 package struct ContentFacts: Sendable {
     package var watch = ContentWatch()
     /// The servers whose content status reaches this one.

@@ -25,7 +25,6 @@ package enum IndexAdvice {
             tokenizer: known?.tokenizer ?? .words, locale: known?.locale)
     }
 
-    /// The shell command that creates an index.
     package static func command(_ definition: IndexDefinition, of namespace: String) -> String {
         var words = ["meshctl", "index", "create", namespace]
         let fields = definition.fields.map(\.description)
@@ -48,6 +47,9 @@ package enum IndexAdvice {
         return "'" + word.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
     }
 
+    /// Infers a field's type from the query's tests, and then from the sampled values (`cells`). A
+    /// cell's `shape` classifies its JSON, such as `.numericText` for "12.90". Text that is all
+    /// numbers or booleans gets that type, except for codes such as "007".
     private static func kind(for tests: [FieldTest], _ cells: [Cell]) -> IndexDefinition.Kind {
         let operands = tests.flatMap(\.operands).filter { $0 != .null }
         let texts = cells.filter { $0.value.isText && $0.shape != .plain }
@@ -85,7 +87,7 @@ package enum IndexAdvice {
         text.utf8.prefix(4).allSatisfy(\.isDigit) && text.utf8.dropFirst(4).first == 0x2d
     }
 
-    /// The top-level members that hold words; a placeholder if no sample has any.
+    /// The top-level members that suit full-text search; a placeholder if no sample has any.
     private static func textFields(in samples: [[UInt8]]) -> [FieldPath] {
         var names: [String] = []
         for sample in samples {

@@ -67,7 +67,6 @@ package final class Certificate: Hashable, Sendable {
         package static let approval = Waivers(rawValue: 2)
     }
 
-    /// Whether it has an approval or needs none.
     package var isApproved: Bool { approval != nil || !ticket.needsApproval }
 
     /// Whether this is the approved form of `pending`.
@@ -148,7 +147,6 @@ package final class Certificate: Hashable, Sendable {
         guard status == .trusted || waivers.contains(.trustedKey) else { throw .retiredEnrolKey }
     }
 
-    /// Returns the certificate with an approval signed by `key`.
     package func approved(by key: SigningKey, in mesh: MeshID) -> Certificate {
         precondition(ticket.needsApproval && approval == nil, "it must be awaiting approval")
         return Certificate(self, adding: fingerprint.approval(by: key, in: mesh), groups: [:])

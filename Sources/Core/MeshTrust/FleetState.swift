@@ -17,7 +17,6 @@ package struct FleetState: Equatable, Sendable {
     package private(set) var changes = ShardedDictionary<Digest, FleetChange>()
     /// By site, then by group.
     private var memberships = ShardedDictionary<String, [String: Membership]>()
-    /// The change that set the current seeds.
     package private(set) var seedChange: FleetChange?
 
     /// Merges changes. The caller has checked that they are valid.

@@ -19,7 +19,6 @@ package struct MeshSecret: Hashable, Sendable {
     /// The pre-shared key of the link handshake.
     package var linkKey: Bytes32 { Blake2b.derive(value, id: 1, context: "MESHnpsk") }
 
-    /// The key that authenticates beacons.
     package var beaconKey: Bytes32 { Blake2b.derive(value, id: 2, context: "MESHbecn") }
 }
 

@@ -12,7 +12,6 @@ package struct Revocation: Hashable, Sendable {
     package static let cutoffsMax = 1024
     package static let serialsMax = 16
     package static let reasonBytesMax = 200
-    /// The namespace whose records are revocations.
     package static let namespace = "_revoked"
     /// Every node holds all revocations.
     package static let scope = Scope(namespace: namespace, audience: .all)

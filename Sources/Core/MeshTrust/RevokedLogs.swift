@@ -2,15 +2,18 @@
 
 package import MeshCore
 
-/// An index of all known revocations: who is revoked, and how much of each log remains valid. A
-/// cutoff is a log's last valid sequence number, and `Inventory` lists name its valid commits.
+/// An index of all known revocations: who is revoked, and how much of each log remains valid.
+///
+/// A revocation gives each log a *cutoff*, its last valid sequence number. A stolen key could sign
+/// other commits below the cutoff, so the revocation also refers to *inventories*: lists of the
+/// hashes of the genuine commits. An inventory's ID (`[UInt8]`) is a hash of its content.
 package struct RevokedLogs: Sendable {
     private var entries = ShardedDictionary<NodeID, [Entry]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
     private var serials = ShardedDictionary<[UInt8], Void>()
     private var logsOfLists = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
 
-    /// The cutoffs of one revocation.
+    /// One revocation. A log in `coveredLogs` without a cutoff is entirely void.
     private struct Entry: Hashable {
         let span: Revocation.Span
         let ends: [Revocation.Log: End]
@@ -23,8 +26,8 @@ package struct RevokedLogs: Sendable {
 
     package init() {}
 
-    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation,
-    /// whose signing keys are retired, only makes the names of its `Inventory` lists known.
+    /// Adds a revocation. If several cover a log, the lowest cutoff wins. A revocation whose
+    /// signing keys are retired revokes nothing, but its inventories can still be looked up.
     package mutating func add(_ revocation: Revocation) {
         for cutoff in revocation.cutoffs {
             let author = Author(node: revocation.node, generation: cutoff.generation)
@@ -71,13 +74,13 @@ package struct RevokedLogs: Sendable {
             .map { $0.ends[log]?.through ?? 0 }.min()
     }
 
-    /// The names of a log's `Inventory` lists, grouped by revocation.
+    /// The IDs of a log's inventories, in one array for each revocation.
     package func lists(of author: Author, in scope: Scope) -> [[[UInt8]]] {
         let log = Revocation.Log(scope: scope, generation: author.generation)
         return (entries[author.node] ?? []).compactMap { $0.ends[log]?.lists }
             .filter { !$0.isEmpty }
     }
 
-    /// The log that an `Inventory` list describes; nil if no revocation refers to the list.
+    /// The log that an inventory describes; nil if no revocation refers to it.
     package func log(ofList name: [UInt8]) -> (scope: Scope, author: Author)? { logsOfLists[name] }
 }

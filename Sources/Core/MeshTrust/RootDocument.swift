@@ -23,7 +23,6 @@ package final class RootDocument: Sendable {
     package struct Version: Sendable {
         /// 1 for the first.
         package let number: UInt32
-        /// The mesh's name.
         package let name: String
         /// Milliseconds since 1970 by the signer's clock. It is only displayed.
         package let created: UInt64

@@ -36,7 +36,6 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
         if case .site(let site) = scope.audience { contains(site: site) } else { slots.contains(0) }
     }
 
-    /// Whether every slot of `other` is in the range.
     package func includes(_ other: SiteRange) -> Bool {
         slots.contains(other.slots.lowerBound) && slots.contains(other.slots.upperBound)
     }

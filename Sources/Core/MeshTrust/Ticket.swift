@@ -88,7 +88,6 @@ package struct Ticket: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Whether its grants include all those of `other`.
     package func hasGrants(of other: Ticket) -> Bool {
         other.grants.allSatisfy { wanted in
             grants.contains { $0.verb == wanted.verb && $0.includesScopes(of: wanted) }

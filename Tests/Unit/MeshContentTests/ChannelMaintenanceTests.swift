@@ -8,12 +8,19 @@ import Testing
 @testable import MeshContent
 
 /// A content release can be scheduled for a time, so a wrong clock could activate it early.
-/// `ScheduleClock` combines the host's clock with its peers' offset: `now` activates releases, and
-/// `latest` reverts those scheduled after it. The fixture's `now` is the true time.
+///
+/// `ScheduleClock` therefore derives two times from the host's clock and its peers' clocks. A
+/// release is activated once `now` reaches its time. An active release is reverted if its time is
+/// still after `latestPossible`, the upper bound of the true time; nil reverts nothing.
 @Suite struct `The clock for scheduled releases` {
     private let now: Int64 = 1_800_000_000
     private let day: Int64 = 86_400
 
+    /// A clock on a host whose releases were signed between 100 days and one day ago.
+    ///
+    /// `evidence` is what peers report: `.overruled` if the centre or a majority disagrees with the
+    /// host, `.dispute` if only others do, and `.absent` if there is no report. An offset is
+    /// positive if the peers are ahead.
     private func clock(_ own: Int64, _ evidence: ScheduleClock.Evidence) -> ScheduleClock {
         ScheduleClock(own: own, evidence, signed: (now - 100 * day)...(now - day))
     }
@@ -84,7 +91,8 @@ import Testing
     }
 
     @Test func `evicts past and replaced releases, but no rollback or scheduled one`() {
-        // Version 6 is active and 12 will follow it. Their rollbacks are 4 and 10.
+        // Version 6 is active and 12 will follow it. An operator could roll them back to 4 and 10,
+        // so those stay too. Version 2 is past, and 8 is replaced by 12 before it ever activates.
         let past = [release(2), release(4), release(6)]
         let scheduled = [8, 10, 12].map { release($0, at: "2030-12-24T06:00") }
         let rollout = start(past + scheduled, active: past[2]).rollout

@@ -5,8 +5,16 @@ import MeshCrypto
 import MeshReplication
 import MeshTesting
 
-/// Generates the test vectors for ack requests (format `want`), replica acks (format `holding`),
-/// requests for counter rights, and the extensions for request IDs and ack levels.
+/// Generates the test vectors for write acknowledgements, and for a few related encodings.
+///
+/// A server that has taken a write sends an `AckRequest` to ask replicas to confirm that they store
+/// its log. Each responds with a signed `ReplicaAck`. The vectors' file names are fixed, and use
+/// other words than the code:
+///
+/// - `want` is an `AckRequest`, and `holding` is a `ReplicaAck`.
+/// - `whose` (the error "whose disk") is the request's field for the kind of replica.
+/// - `place` is a sequence number.
+/// - A `named` record carries the ID of the client's request.
 enum AckVectors {
     static func reencode(_ bytes: [UInt8], in mesh: MeshID) throws -> [UInt8] {
         let ack = try ReplicaAck(decoding: bytes)

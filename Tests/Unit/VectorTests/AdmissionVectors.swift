@@ -10,8 +10,12 @@ import MeshTrust
 import Testing
 
 /// Each `admission-*` vector is a message of commits from a peer. It is fed to a fresh store that
-/// knows only the `*-given-*` certificates, policies and revocations. The store accepts it, refuses
-/// it, reports a gap in the log, or waits for a dependency ("waits place" means another record).
+/// knows only the `*-given-*` certificates, policies and revocations. The expected outcome is:
+///
+/// - `ok` or `refused REASON`;
+/// - `gap`, if earlier commits of the log are missing;
+/// - `waits policy` or `waits revocation`, if the message depends on an unknown document;
+/// - `waits place`, if it refers to a record that has not arrived.
 @Suite struct `The test vectors for validating commits` {
     @Test func `have the expected outcome, and store records only if accepted`() async throws {
         let (all, mesh) = (try Vector.all(), try TestMesh())
@@ -30,6 +34,7 @@ import Testing
         }
     }
 
+    /// Creates the store under test, which belongs to a central server named "judge".
     private func server(_ mesh: TestMesh, given: [Vector]) async throws -> Store {
         let store = try mesh.dictionaryStore(
             mesh.identity("judge", site: "hq", central: true, key: TestMesh.key(7, 7)))
@@ -76,7 +81,7 @@ struct AdmissionVectors {
     ]
 
     private let mesh: TestMesh
-    /// A shop's server (a cash register) at site s1, which writes most of the messages.
+    /// An edge server named "till" at site s1, which writes most of the messages.
     private var till: PeerWriter
     private let centre: PeerWriter
     private let prices = Scope("prices@site/s1")!
@@ -107,6 +112,7 @@ struct AdmissionVectors {
         try writeDocuments()
     }
 
+    /// Writes a document for the store to preload, with the helper of the suite `The vectors`.
     private func writeGiven(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
         try `The vectors`().writeValid(
             format, named: "given-\(name)", bytes, "Preloaded for the admission-* vectors.")
@@ -133,6 +139,7 @@ struct AdmissionVectors {
         try add("ok", "ok", till.message(prices, records))
         try add("author-unknown", "refused author_unknown", unknownPeer.message(prices, records))
         try add("gap", "gap", till.message(prices, records, first: 2))
+        // Single commits that do not extend the log (a "fill") cannot lie past its end.
         try add("fill-past-end", "gap", till.fill([till.commit(prices, records, first: 2)]))
         var other = till
         other.policies["prices"] = .orders
@@ -143,6 +150,7 @@ struct AdmissionVectors {
             "other-site", "refused not_granted", till.message(Scope("prices@site/s2")!, records))
         try add(
             "signature", "refused bad_signature", till.message(prices, records, key: mesh.enrol))
+        // Swap the record under a valid signature, so that it no longer matches the signed hash.
         let good = till.commit(prices, records)
         let forged = Commit(
             header: good.header, signature: good.signature, proof: good.proof,
@@ -212,6 +220,7 @@ struct AdmissionVectors {
                 "policy-\(name)", name == "ok" ? "ok" : "refused bad_policy",
                 centre.message(NamespacePolicy.scope, records))
         }
+        // Each of these system scopes accepts only its own kind of document, not a plain record.
         let lists = Inventory.scope(of: prices)
         for (name, scope) in [
             "release": Scope("_content@all")!, "revocation": Revocation.scope, "inventory": lists,
@@ -219,6 +228,8 @@ struct AdmissionVectors {
         ] {
             try add(name, "refused bad_\(name)", centre.message(scope, [record()]))
         }
+        // An inventory lists a revoked server's valid commits. No known revocation refers to this
+        // one, so the store waits for one that does.
         let list = try record(key: "\(Inventory.key(of: Inventory.name(of: [1])))", body: [1])
         try add("inventory-unnamed", "waits revocation", centre.message(lists, [list]))
     }

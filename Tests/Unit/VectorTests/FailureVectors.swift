@@ -10,8 +10,9 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Generates the test vectors for change-feed cursors, and invalid ones for the formats that have
-/// no generator of their own.
+/// Generates invalid test vectors for anti-entropy messages, discovery beacons, signed documents
+/// and content messages, mostly by corrupting a valid vector. It also generates the valid and
+/// invalid vectors for change feed cursors.
 enum FailureVectors {
     static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
@@ -24,19 +25,20 @@ enum FailureVectors {
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
-        // A turn is an anti-entropy message, made of parts (see the article `SyncProtocol`). Each
-        // array is one part, and starts with its type.
+        // The format `turn` is one message of an anti-entropy round (see the article
+        // `SyncProtocol`). Such a message is a sequence of parts, each starting with a type byte.
+        // Every case below is a message with a single invalid part.
         for (fault, bytes, comment): (String, [UInt8], String) in [
             ("part", [9], "Unknown part type 9."),
-            // Type 1 (summary), the window's index, the number of windows, and a 16-byte MAC. A
-            // window is the subset of the scopes that one round compares.
+            // Type 1 (summary), an index, a count, and a 16-byte MAC. The scopes are divided into
+            // `count` subsets (windows), and a round compares the one at the index.
             (
                 "window", [1, 2, 2] + repeatElement(0, count: 16),
                 "Window index 2 with a count of 2."
             ),
             // Type 3 (scopes), and the count as a varint.
             ("scopes", [3, 0x81, 0x20], "4,097 scopes; the limit is 4,096."),
-            // Type 6 (subtrees), scope 0, the log's tag 7 in six bytes, level 0, and count 0.
+            // Type 6 (hash subtrees), scope 0, the log's six-byte short ID 7, level 0, and count 0.
             ("level", [6, 0, 7, 0, 0, 0, 0, 0, 0, 0], "Subtree level 0; the minimum is 1."),
             // Type 7 (leaves), the same scope and log, and the count as a varint. The last case has
             // one empty leaf, whose index is the varint 2^64 - 1.
@@ -97,8 +99,8 @@ enum FailureVectors {
     }
 
     private static func writeCursors() throws {
-        // A cursor is the feed's epoch in hexadecimal and a position. It may also carry a
-        // checkpoint.
+        // A cursor is the feed's epoch in hexadecimal and a position. That form (`own`) suits only
+        // the server that issued it. With a checkpoint, a client can resume at another server.
         let own = "0102030405060708-1740800000000000"
         let carried = FeedCursor(
             epoch: Array(1...8),

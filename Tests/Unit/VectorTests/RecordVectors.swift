@@ -7,10 +7,6 @@ import MeshTesting
 
 /// Generates a test vector for each decoding error of records, commit headers and commit messages.
 /// `AdmissionVectors` covers the validation after decoding.
-///
-/// A node starts a new writer generation, with new logs, whenever it may have lost writes.
-/// `inherits`, or the lineage, lists the ancestor generations that it continues. A summary (`seal`
-/// in file names) is a commit that only repeats such a list.
 enum RecordVectors {
     private static let unknownExtensions = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),
@@ -126,6 +122,9 @@ enum RecordVectors {
         ).encoded
     }
 
+    /// A node starts a new writer generation, with new logs, whenever it may have lost writes. Only
+    /// a log's first commit may have `inherits`: the list of the ancestor generations that it
+    /// continues, each with its last sequence number.
     private static func writeHeaders(_ old: CommitHeader) throws {
         let one = Inheritance(generation: WriterGeneration(1), through: 80)
         let two = Inheritance(generation: WriterGeneration(2), through: 5)
@@ -169,6 +168,9 @@ enum RecordVectors {
             "An ancestor generation that ends at sequence number 0.")
     }
 
+    /// A summary commit (`seal` in file names) has no records, and only preserves a list of
+    /// ancestor generations (`lineage`). It has a generation number of its own, which is not a
+    /// valid ancestor.
     private static func writeSummaries(_ old: CommitHeader, _ lineage: [Inheritance]) throws {
         func summary(_ lineage: [Inheritance]) -> CommitHeader {
             CommitHeader(
@@ -231,6 +233,7 @@ enum RecordVectors {
         try writeRefused(
             name, "author-missing", bytes,
             "A version vector whose author is missing from the author table.")
+        // The range from 0 to 0 marks a message of individual commits, not a contiguous log range.
         let bare = Commit(
             header: commit.header, signature: commit.signature,
             proof: CommitProof(noneOf: commit.header), records: [])
@@ -244,7 +247,7 @@ enum RecordVectors {
             name, "headers-forged", forged, "A header-only commit with its last byte altered.")
     }
 
-    /// Writes probes with invalid addresses.
+    /// Writes the membership protocol's probe (ping) messages with invalid addresses.
     static func writeAddresses(_ probe: [UInt8]) throws {
         for (fault, port, comment) in [
             ("address-port", "0000", "An address with port 0."),

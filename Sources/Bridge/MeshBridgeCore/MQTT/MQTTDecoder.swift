@@ -17,7 +17,6 @@ package struct MQTTDecoder: Sendable {
 
     package init(_ version: MQTTVersion) { self.version = version }
 
-    /// Returns the packets that these bytes complete.
     package mutating func decode(_ bytes: [UInt8]) throws(BridgeError) -> [MQTTPacket] {
         var (rest, packets) = (bytes[...], [MQTTPacket]())
         while true {

@@ -33,7 +33,6 @@ package struct ReplicationSlot: Decodable, Sendable {
 
 /// How much of a PostgreSQL table's history has been mirrored. It is stored in the mesh.
 package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
-    /// Identifies a change of the table.
     struct Change: Codable, Equatable, Sendable {
         let commit: LSN
         /// The commit time. A restored database can have another transaction at the same LSN.

@@ -11,6 +11,7 @@ package struct RowMapper: Sendable {
     private let topic: String
     private let isFiltered: Bool
     private let rowEncoder: RowEncoder
+    /// Encodes only the columns that decide whether a row is mirrored, and into which record.
     private let identityEncoder: RowEncoder
 
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
@@ -35,9 +36,11 @@ package struct RowMapper: Sendable {
         return Message(topic: topic, row: rowEncoder.json(row), record: record)
     }
 
-    /// Adds the messages for an insert, update or delete to the batch. TOASTed values that the WAL
-    /// omits are queried through `readCurrent`, which returns nil if the row is gone. So are the
-    /// columns in `readAhead`, for which an earlier query may have seen values newer than `change`.
+    /// Adds the messages for an insert, update or delete to the batch.
+    ///
+    /// The WAL omits unchanged TOASTed values, so `readCurrent` queries them from the table; it
+    /// returns nil if the row is gone. Such a query can see values newer than the WAL position.
+    /// `columnsToRequery` names the columns affected, so that `change` cannot set them back.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch, readAhead: Set<String>,
         readCurrent: (RowLookup) throws -> [ColumnValue]?

@@ -30,6 +30,7 @@ actor NATSSink: CheckpointingSink {
     private var sequence: UInt64 = 0
     /// The ids of the events already published beyond the saved feed position, oldest first.
     private var publishedAhead: [String] = []
+    /// Whether the journal already has the current `publishedAhead`, so a checkpoint can omit it.
     private var isAheadSaved = false
     /// The ids that were confirmed since the last commit, and how many of them the journal has.
     private var uncommitted: (ids: [String], saved: Int) = ([], 0)
@@ -116,8 +117,11 @@ actor NATSSink: CheckpointingSink {
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         let (stream, window) = (try stream.requireOpen(), ordering.window)
         if uncommitted.ids.isEmpty { try requireSameStream() }
-        // If the stream got a size limit after this batch was chosen, send one event at a time.
+        // The check above may have found a new size limit on the stream, which changes the send
+        // window. The batch was chosen for the old window, so it then goes one event at a time.
         let countMax = ordering.window == window ? ordering.countMax : 1
+        // An erasure event demands that a record's earlier messages be deleted from the stream.
+        // Consecutive ones are published and then applied together; only that confirms them.
         var erasures: [Int: PublishedErasure] = [:]
         for run in deliveries.runsBetweenErasures(countMax: countMax) {
             let first = run[run.startIndex]

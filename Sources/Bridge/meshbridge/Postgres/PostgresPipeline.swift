@@ -43,7 +43,6 @@ final class PostgresPipeline {
         try connection.run("CLOSE scan")
     }
 
-    /// Commits unless one of the statements fails.
     func commit(after statements: [PostgresStatement]) throws {
         try run(statements + [.init(sql: "COMMIT")])
     }

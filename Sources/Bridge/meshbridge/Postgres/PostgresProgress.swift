@@ -6,8 +6,8 @@ import MeshPQ
 
 /// Stores a sink's change feed position in PostgreSQL, with metadata that detects replaced tables.
 ///
-/// The metadata is kept in rows of the progress table, under names that no sink can have. It
-/// therefore needs no further privilege, and version 0.2.0 ignores it.
+/// The metadata is kept in rows of the progress table, keyed by `[sink, scope, name]`, under sink
+/// names that no real sink can have. It needs no further privilege, and version 0.2.0 ignores it.
 struct PostgresProgress {
     private static let creator = "#created"
 
@@ -47,8 +47,9 @@ struct PostgresProgress {
             if createdTables.contains(table) { try setMetadata(creation, to: current) }
             let known = try metadata(own)
             if known == current { continue }
-            // Without valid metadata of its own, a sink uses that of the table's creator. A sink
-            // resends everything when its settings' stored hashes differ, so blank them.
+            // The table is new if this sink saw another OID in the same database, or if any sink
+            // has recorded creating it. Blank the stored hashes of this sink's settings: that looks
+            // like a change of settings, which makes the sink resend everything.
             if try known?.hasPrefix(database) == true || metadata(creation) == current {
                 try connection.query(
                     """

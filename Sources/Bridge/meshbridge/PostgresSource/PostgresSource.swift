@@ -6,7 +6,8 @@ import MeshClient
 /// Mirrors a table into records, by a snapshot and then by logical replication.
 ///
 /// Whatever the stream cannot express is repaired by another snapshot, which writes only the
-/// differences. An advisory lock elects one bridge. `waiting: 1` reports a backlog of unknown size.
+/// differences. An advisory lock elects one bridge, and the others stand by. The size of the
+/// backlog is unknown, so `Received(waiting: 1)` only says that more rows are to come.
 actor PostgresSource: RowSource {
     private enum Phase {
         case disconnected
@@ -38,6 +39,7 @@ actor PostgresSource: RowSource {
     private var phase = Phase.disconnected
     private var checkpoint = ReplicationCheckpoint()
     private var etag: String?
+    /// Detects a row filter that excludes every row, which raises the warning `no_match`.
     private var matches: MatchTally = MatchTally()
     /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?
@@ -116,6 +118,7 @@ actor PostgresSource: RowSource {
             Log.info(source.name, "taking a snapshot: \(reason)")
             try await beginSnapshot()
             var received = Received(waiting: 1)
+            // The snapshot rereads every row, so the table's dead letters are obsolete.
             received.supersededTopics = [settings.topic]
             return received
         }
@@ -157,6 +160,8 @@ actor PostgresSource: RowSource {
         let received = try stream.next(matches: &matches)
         monitor?.setWarning("no_match", matches.warning(for: source.mapping))
         if received?.messages.isEmpty == false {
+            // Store the batch's end first, so that a restart knows it may be partly written. The
+            // position that marks it as applied is stored only by `acknowledge`.
             stream.cursor.markAttempted()
             try await store(stream.cursor.position)
             stream.cursor.markApplied()
@@ -194,7 +199,8 @@ actor PostgresSource: RowSource {
         (checkpoint, lastStored) = (next, .now)
     }
 
-    /// Causes a snapshot if a standby took over before the last batch was written.
+    /// Verifies that no standby bridge took over while the last batch was written. If one did,
+    /// `MirrorState` resets the stored checkpoint and throws, so a snapshot follows.
     private func finishBatch(storing position: ReplicationCheckpoint.Position? = nil) async throws {
         do {
             if let position {

@@ -63,7 +63,6 @@ final class RecordInventory {
         }.map(\.0)
     }
 
-    /// Returns the next page of the remaining records.
     func nextUnmatched() throws -> [RecordAddress] {
         let names = try connection.query(
             """

@@ -27,6 +27,5 @@ struct SessionRecord: Sendable {
 }
 
 extension ConnectorKeys {
-    /// The key of the source's `SessionRecord`.
     var session: String { "session/" + status.dropFirst(Self.statusPrefix.count) }
 }

@@ -6,17 +6,17 @@ import MeshClient
 
 /// Stores a sink's destination in the mesh, to detect that the sink was pointed elsewhere.
 ///
-/// The old destination still holds data, so it is listed as a stopped connector. The sink's
-/// receipts, which record the erasures (permanent removals) applied so far, move to that connector.
-/// Later erasures stay pending for it until the sink is pointed back at the old destination, or an
-/// operator deletes the stopped connector's status.
+/// An erasure (an operator's order to remove data for good) must reach every copy, and the old
+/// destination still has one. It is therefore listed as a stopped sink, with the records of which
+/// erasures it has applied or refused. Later erasures stay pending for it until the sink is pointed
+/// back at it, or an operator deletes the stopped sink's status.
 struct DestinationStore: Sendable {
     let destination: SinkDestination
     let mesh: MeshSession
     let monitor: Monitor
 
-    /// Call this once the target is open, before any delivery. An interrupted call can be repeated,
-    /// and the order of its writes never lets a receipt count for the wrong destination.
+    /// Call this once the destination is open, before any delivery. An interrupted call can be
+    /// repeated, and the order of its writes never credits an erasure to the wrong destination.
     func record() async throws {
         let sink: ConnectorStatus = monitor.reading.status
         let key = "destination/\(sink.name)"
@@ -25,6 +25,7 @@ struct DestinationStore: Sendable {
             try await leave(earlier, sink: sink)
         }
         if earlier != destination { try await mesh.write([.put(key, json: destination)]) }
+        // If the sink was pointed back at an old destination, stop listing that one as stopped.
         if let former = destination.formerStatus(of: sink),
             try await mesh.value(former.keys.status) != nil
         {

@@ -4,7 +4,10 @@ import MeshBridgeCore
 import MeshClient
 
 /// Performs the I/O for a `DeliveryQueue`: it sends events, stores dead letters, waits, and applies
-/// operators' requests. After a stall, it drops buffered events whose records were erased. A
+/// operators' requests. After a stall, it drops buffered events whose records were erased.
+///
+/// An event that the target refuses becomes a dead letter. A long streak of refusals suggests a
+/// misconfiguration instead, so it pauses the sink and puts those events back in the queue. A
 /// *checkpointing* sink commits its feed position to the target together with the events.
 actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
@@ -180,8 +183,8 @@ actor SinkDispatcher {
             throw failure
         }
         // Some brokers disconnect after each refusal, so reconnect without a back-off. A
-        // misconfigured sink then pauses sooner. If the target is repaired before the pause, the
-        // valid events that it has refused become dead letters.
+        // misconfigured sink must reach its pause quickly: only the pause requeues the refused
+        // events, and a streak that ends earlier leaves them as dead letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 

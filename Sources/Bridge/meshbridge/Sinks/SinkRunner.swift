@@ -10,6 +10,7 @@ import MeshBridgeCore
 /// thrown while another bridge holds the target's lock. A failure of the feed takes effect after
 /// the batch.
 final class SinkRunner: Sendable {
+    /// A *reset* is the feed's resend of all current records.
     private static let resetWarning =
         "a reset was interrupted and starts again; if this lasts, the target is too slow or "
         + "unreliable for a reset of this size"
@@ -56,6 +57,7 @@ final class SinkRunner: Sendable {
         try await withThrowingTaskGroup { group in
             defer { group.cancelAll() }
             group.addTask { await self.lag.run() }
+            // Reports to the mesh which erasures (permanent removals) the target has applied.
             group.addTask { await self.letters.receipts.run() }
             try await monitor.retrying {
                 do { try await attempt() } catch {
@@ -92,6 +94,7 @@ final class SinkRunner: Sendable {
                 }
             }
             try await feed.follow(from: start) { batch, buffer in
+                // A batch has no progress if no page of the feed has arrived since the last one.
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
                     hasPage = true
@@ -160,8 +163,7 @@ final class SinkRunner: Sendable {
         monitor.markRunning(events: events)
     }
 
-    /// Retries `work` while the feed stays connected. Reconnecting would restart any reset (a
-    /// resend of all current records) from its beginning.
+    /// Retries `work` while the feed stays connected, because reconnecting would restart a reset.
     private func retryingInPlace(_ work: () async throws -> Void) async throws {
         if connection.isCheckpointing { return try await work() }
         let standby: Standby? = try await monitor.retrying {

@@ -111,6 +111,7 @@ struct ContentStatus: AsyncParsableCommand {
     private func show(_ view: ContentView) {
         var rows: [[String]] = []
         var notes: [String] = []
+        // `freshSeconds` is the time since the last contact with the centre.
         if let age = view.freshSeconds, age > 1800 {
             notes.append(
                 "! no contact with the centre for \(Console.age(age)); it may have newer releases")
@@ -143,6 +144,7 @@ struct ContentStatus: AsyncParsableCommand {
         }
     }
 
+    /// One server's row. `bytesHere` of `bytesAll` are downloaded, as reported `toldSeconds` ago.
     private static func row(
         _ server: ServerContentView, of channel: ChannelView, _ schedule: ChannelSchedule,
         isOwn: Bool
@@ -227,7 +229,7 @@ struct ContentStatus: AsyncParsableCommand {
 }
 
 extension ServerContentView {
-    /// The release that the server is fetching, or a newer one that it should be fetching.
+    /// The newer of the release that the server reports (`target`) and should have (`intended`).
     fileprivate var goal: String {
         guard let intended, let wanted = ReleaseNumber(intended), let known = ReleaseNumber(target)
         else { return target }

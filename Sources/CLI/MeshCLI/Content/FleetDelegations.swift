@@ -8,7 +8,7 @@ import MeshTrust
 /// Collects the publisher delegations in use: the root-signed lists of each channel's publish keys.
 ///
 /// A release for one site exists only at that site's shard of the centre, so all shards are
-/// queried.
+/// queried, starting with the connected server's (`home`). The API calls a shard a partition.
 struct FleetDelegations {
     /// The delegation in each shard's latest release of each channel.
     private(set) var delegations: [PublisherDelegation] = []
@@ -26,7 +26,8 @@ struct FleetDelegations {
             as Problem
             where problem.status == 403
         {
-            // A content token may not list the shards, but its channel list covers all of them.
+            // A token that only grants access to content is not allowed to list the shards. The
+            // connected server still lists the channels of all shards for it.
             try await read(client, isHome: true)
             return
         }

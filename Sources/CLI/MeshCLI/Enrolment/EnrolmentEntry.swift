@@ -19,7 +19,7 @@ struct EnrolmentEntry {
 
     var name: String { "\(ticket.site)/\(ticket.node)" }
 
-    /// A server is trusted if the directory issued its ticket, or an earlier rotation kept it.
+    /// A server is kept if the directory issued its ticket, or an earlier rotation kept it.
     init(_ certificate: Certificate, recorded: Set<Digest>, root: RootDocument) {
         let document: Digest = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
         id = certificate.node.description
@@ -28,7 +28,7 @@ struct EnrolmentEntry {
         isTrusted = certificate.isTrusted && (isRecorded || root.allowlist.contains(document))
     }
 
-    /// An unused ticket may be stolen, so it is trusted only if an earlier rotation kept it.
+    /// An unused ticket may be stolen, so it is kept only if an earlier rotation kept it.
     init(unused ticket: IssuedTicket, root: RootDocument) {
         id = ticket.name
         self.ticket = ticket
@@ -36,7 +36,7 @@ struct EnrolmentEntry {
         isTrusted = ticket.ticketHash.map(root.allowlist.contains) ?? false
     }
 
-    /// Finds the untrusted enrolments that the values of `--include` refer to.
+    /// Resolves the values of `--include` among the enrolments that are not kept by default.
     static func identifiers(of selectors: [String], among all: [EnrolmentEntry]) throws -> Set<
         String
     > {

@@ -8,8 +8,9 @@ import MeshTrust
 
 /// Refuses to split a shard of the centre while a replaced host could stall the split.
 ///
-/// If a host's replacement is revoked, the old host regains its server name, although it is offline
-/// and may be shown as left. The new shards count it as a member, and may wait for it to leave.
+/// Several hosts can enrol under one server name (`node`), and the one with the newest ticket owns
+/// it. If that host is revoked, an older one regains the name, even in the state `left` or `away`.
+/// The new shards then count this offline host as a member, and may wait for it.
 struct ReinstatedServers {
     let folder: KeyDirectory
     let client: NodeClient
@@ -44,6 +45,7 @@ struct ReinstatedServers {
         }
     }
 
+    /// A serial begins with the ticket's creation time, so serials sort in the order of issue.
     private func newestSerial(of hosts: [PeerView]) async throws -> [UInt8] {
         let root: RootDocument = try folder.root()
         var serials: [[UInt8]] = []

@@ -3,7 +3,8 @@
 import MeshAPI
 import MeshTrust
 
-/// One site's membership of one group.
+/// One site's membership of one group. A site's groups come from its servers' enrolment tickets,
+/// unless an operator has overridden them with a signed change.
 struct GroupRow: Encodable {
     /// The status of a group that only some of a site's tickets name.
     static let partial = "partial"
@@ -11,14 +12,14 @@ struct GroupRow: Encodable {
     let group: String
     let site: String
     let member: Bool
-    /// When the deciding change was signed; nil if tickets decide.
+    /// When the latest override was signed; nil if there is none.
     let changedMs: UInt64?
     /// `applied`, `partial`, or the worst status of the site's servers.
     let status: String
     /// The servers that keep the status from being `applied`.
     let servers: [String]
 
-    /// Every membership that a ticket or a change names, by group and site.
+    /// A row for each pair of group and site that appears in a ticket or an override, sorted.
     static func all(_ fleet: FleetOverview) -> [GroupRow] {
         var sites: [String: Set<String>] = [:]
         for server in fleet.servers where !server.isCentral {

@@ -7,9 +7,9 @@ import MeshTable
 
 /// Checks a value against those server limits that do not depend on stored data.
 struct RecordLimits {
-    /// Whether the namespace merges by fields.
     let hasFields: Bool
 
+    /// Describes the exceeded limit, if any. `.count` is a counter's value, which has no body.
     func violation(by value: ImportRecord.Value) -> String? {
         switch value {
         case .count: nil

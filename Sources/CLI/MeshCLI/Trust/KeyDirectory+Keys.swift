@@ -56,7 +56,6 @@ extension KeyDirectory {
         try key("enrol", among: root.enrolKeys).key
     }
 
-    /// The key that signs revocations, and the mesh's ID.
     func revokeKey() throws -> (key: SigningKey, mesh: MeshID) {
         let root = try root()
         return (try key("revoke", among: root.revokeKeys).key, root.meshID)

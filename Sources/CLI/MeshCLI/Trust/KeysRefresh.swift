@@ -68,6 +68,7 @@ struct KeysRefresh: AsyncParsableCommand {
             Console.line("root:     version \(own.version)")
             return own
         case .outdated(let served):
+            // The document's allowlist of retired keys' signatures may not have arrived yet.
             guard own.isSucceeded(by: served) else {
                 throw Failure(
                     "the server lacks the retained signatures of its root document until it has linked with a peer; use another server"
@@ -133,6 +134,8 @@ struct KeysRefresh: AsyncParsableCommand {
         ]
     }
 
+    /// Adds enrolled servers' tickets to the directory's log of issued tickets. A thief of the
+    /// enrol key can sign tickets too, so each needs confirmation unless it is allowlisted.
     private func refreshTickets(
         in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {

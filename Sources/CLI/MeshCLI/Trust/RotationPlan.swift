@@ -32,7 +32,6 @@ struct RotationPlan {
     let issued: [IssuedTicket]
     /// Whether to keep every valid certificate that the server reports (`--all`).
     let keepsAll: Bool
-    /// The values of `--include` and `--exclude`.
     let (inclusions, exclusions): (Set<String>, Set<String>)
 
     private(set) var allowlist: Set<Digest>
@@ -111,6 +110,8 @@ struct RotationPlan {
             of: inclusions.sorted(), among: servers + unused)
         for (certificate, server) in zip(certificates, servers) {
             let document = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
+            // A valid signature (`isTrusted`) is not enough, because the key may be stolen. By
+            // default, the ticket must be from this key directory or already on the allowlist.
             let isKept =
                 server.isTrusted || included.contains(server.id)
                 || (keepsAll && certificate.isTrusted)
@@ -218,6 +219,7 @@ struct RotationPlan {
         }
     }
 
+    /// Allowlists a document unless it is excluded. `context` is its signature's domain separator.
     private mutating func keep(
         _ kind: String, _ body: [UInt8], context: SigningContext, text: String
     ) {

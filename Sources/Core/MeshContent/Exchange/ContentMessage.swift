@@ -24,7 +24,6 @@ package enum ContentMessage: Hashable, Sendable {
     }
 
     package enum Request: Hashable, Sendable {
-        /// The bytes of the manifest, starting at an offset.
         case manifest(offset: Int)
         /// Ranges of chunk indices. With a base, the response may be a patch against it.
         case chunks([Range<Int>], base: Base?)

@@ -16,7 +16,6 @@ package final class Layout: Sendable {
     package let chunks: [Manifest.Chunk]
     /// All occurrences of each chunk, by chunk index.
     package let positions: [[Position]]
-    /// For each file, the indices of its chunks.
     package let chunkIndices: [[Int32]]
     /// A hash of each file's content, which is the same on every server.
     package let etags: [String]

@@ -2,12 +2,11 @@
 
 internal import MeshCore
 
-/// Decides which releases (versions) of a content channel stay on disk, and which may be evicted.
+/// Decides which releases (versions) of a content channel stay on disk, and which may be evicted. A
+/// release's files are identified by the `Digest` of their manifest.
 ///
-/// A `Digest` is the manifest hash of a release's files. A release's rollback is the version that
-/// an operator can return to; the fallback is the one that is served if the health check (`probe`)
-/// fails, which marks the release as refused. A rollout has stages, which a coordinator server
-/// opens. A release is open to a server once that server may download and activate it.
+/// Two older releases may be needed again: the *rollback*, to which an operator can return, and the
+/// *fallback*, which is served automatically if the health check (`probe`) of a new release fails.
 struct ChannelRetention {
     let catalog: ReleaseCatalog
     let server: RolloutMember
@@ -30,6 +29,9 @@ struct ChannelRetention {
         for release in catalog.releases where !server.isExcluded(from: release) {
             let isCurrent = current.contains(release.number)
             let isAhead = release.number > active && release.number != serving.refused
+            // Keep an upcoming release unless it is replaced, and even then while its staged
+            // rollout has not opened it to this server. The rollout's coordinator, a central
+            // server, also keeps every unreplaced release for the sites to download.
             if isAhead, isCurrent || !catalog.isOpen(release, to: server) {
                 manifests.insert(release.manifest)
                 if let rollbackFiles = rollback(of: release.number) {

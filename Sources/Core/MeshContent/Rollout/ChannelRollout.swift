@@ -2,8 +2,11 @@
 
 package import MeshCore
 
-/// Decides which release (version) of one content channel to download, activate and keep. A release
-/// that fails its probe, the health check after activation, is refused and replaced by a fallback.
+/// Decides which release (version) of one content channel to download, activate and keep.
+///
+/// A release rolls out in stages, and is *open* to a server once that server's stage has begun. It
+/// is *due* once its activation time has come. If it fails its probe, the health check after
+/// activation, the server falls back to the last healthy release.
 ///
 /// Events only update state. `advance` then derives the next action from that state, so the same
 /// code handles a new release, a retry and a restart.
@@ -58,10 +61,8 @@ package struct ChannelRollout: Sendable {
         serving = ServingState(name, disk, hasProbe: settings.hasProbe)
     }
 
-    /// The release that is served.
     package var active: ReleaseNumber? { serving.active }
     package var activeManifest: Digest? { serving.manifest }
-    /// The manifest that is being downloaded.
     package var downloading: Digest? { download?.manifest }
 
     /// Whether a formerly active release's files may still be served, for web pages that a browser
@@ -132,7 +133,6 @@ package struct ChannelRollout: Sendable {
         {
             return effects + serving.revert(to: due)
         }
-        // If the active release has failed its probe, return to the fallback.
         if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
             canActivate(fallback)
         {
@@ -204,7 +204,7 @@ package struct ChannelRollout: Sendable {
         return serving.probe == nil ? [prune(keepsPartial: true, at: time)] : []
     }
 
-    /// Offers stored files to the audience of the newest release that contains them.
+    /// Lets peers download stored files, if the newest release with those files is meant for them.
     private mutating func offers() -> [RolloutEffect] {
         var effects: [RolloutEffect] = []
         var remaining = stored
@@ -267,7 +267,8 @@ package struct ChannelRollout: Sendable {
         }
     }
 
-    /// Whether the active release's files are missing, or its number now names another manifest.
+    /// Whether the active release's files are missing, or another release with the same number but
+    /// different files has replaced it in the catalog.
     private func needsReload(_ release: Release) -> Bool {
         release.number == serving.active && !serving.servesRefused
             && (release.manifest != serving.manifest || !stored.contains(release.manifest))

@@ -145,7 +145,6 @@ package struct RolloutSettings: Sendable {
 
 /// What a server finds on disk for one channel when it starts.
 package struct StoredChannel: Sendable {
-    /// The release that is served.
     package var active: ReleaseNumber?
     /// The manifest of the files that are served.
     package var activeManifest: Digest?

@@ -12,7 +12,7 @@ struct ServingState: Sendable {
     private let hasProbe: Bool
     private(set) var active: ReleaseNumber?
     private(set) var manifest: Digest?
-    /// The latest release that failed its probe.
+    /// The latest release that failed its probe. It is persisted in the marker `.refused`.
     private(set) var refused: ReleaseNumber?
     /// The last release before the active one that was served and passed its probe.
     private(set) var fallback: ReleaseNumber?
@@ -28,9 +28,10 @@ struct ServingState: Sendable {
         manifest = stored.activeManifest
         refused = stored.markers[.refused]
         guard let active, let unproven = stored.markers[.unproven] else { return }
-        // `unproven` names the release that awaits its probe. After a crash during an activation it
-        // is newer than the active release. If the active release had passed its own probe, that
-        // activation made it the fallback, so any other fallback means that it must be probed.
+        // The marker `.unproven` names the release that awaits its probe. Resume probing if:
+        // - it is the active release; or
+        // - it is newer, so a crash interrupted its activation, and the active release had not
+        //   passed its probe either. Had it passed, it would have been saved as the fallback.
         let marked = stored.markers[.fallback]
         guard unproven == active || (unproven > active && marked != nil && marked != active) else {
             return
@@ -39,13 +40,12 @@ struct ServingState: Sendable {
         if hasProbe { probe = ReleaseProbe() }
     }
 
-    /// Whether the release that is served has failed its probe.
     var servesRefused: Bool { active != nil && active == refused }
 
     /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
-    /// Sets the fallback when `lacksFallbackMarker` is true, to the older version's choice.
+    /// Supplies the fallback when `lacksFallbackMarker` is true.
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
     /// Starts serving a newer release.

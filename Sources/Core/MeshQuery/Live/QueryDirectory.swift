@@ -9,7 +9,7 @@ package struct QueryDirectory: Sendable {
     private enum TermKey: Hashable {
         case value(FieldPath, Scalar)
         case text(FieldPath)
-        /// A statistic that the query's warnings report.
+        /// A count behind one of the query's warnings, such as how many prices are stored as text.
         case count(ShapeCount)
         /// Full-text relevance, which any change of searched text can alter.
         case ranks
@@ -21,6 +21,7 @@ package struct QueryDirectory: Sendable {
     }
 
     private static let termsMax: Int = 256
+    /// Every record's key starts with the empty prefix.
     private static let everyRow = Term(termKey: .text(.key))
     /// An operand is registered as each type, so the directory is valid under any index definition.
     private static let kinds: [IndexDefinition.Kind] = [.any, .number, .text, .boolean]
@@ -47,6 +48,8 @@ package struct QueryDirectory: Sendable {
         }
         let byFields: Set<Term>? = cover(.any(sides), in: nil)
         var chosen: Set<Term> = byFields ?? [Self.everyRow]
+        // A query of one site can be registered under that site instead, if fewer queries share
+        // that term. It also sees the rows that belong to no site.
         if case .one(let site) = query.sites {
             let own = Term(termKey: .value(.site, .text(site)))
             let shared = Term(termKey: .value(.site, .text("")))

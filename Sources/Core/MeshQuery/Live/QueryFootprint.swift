@@ -19,10 +19,10 @@ package struct QueryFootprint: Sendable {
     private static let workMax: Int = 10_000
 
     package let query: Query
-    /// Limits the work of testing one update. A changed row's *weight* grows with its size.
+    /// The largest change worth testing, as `IndexChange.weight`: the cost of one comparison.
     package let weightMax: Int
-    /// The counts of field values by type on which the query's warnings depend, by namespace. Even
-    /// a record that does not match can change them.
+    /// By namespace, the statistics behind the query's warnings, such as how many prices are stored
+    /// as text. Even a record that does not match the query can change them.
     let counts: [String: Set<ShapeCount>]
     private let words: [ArraySlice<UInt8>]
 

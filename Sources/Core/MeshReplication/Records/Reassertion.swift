@@ -5,12 +5,12 @@ package import MeshCore
 /// Marks a record that repeats its author's earlier write in order to supersede a stale retry.
 ///
 /// For example, a client writes A and then B. A late retry of A reaches a second server and
-/// overwrites B there. B's server then writes B again with this mark, which *overrules* A. The
+/// overwrites B there. B's server then writes B again with this mark, and so supersedes A. The
 /// merge rule ignores the mark. The article `RecordFormat` has the layout.
 package struct Reassertion: Hashable, Sendable {
     package static let tag: UInt8 = 131
     package static let overruledMax = 16
-    /// The longest chain of reassertions that overrule each other.
+    /// The longest chain of reassertions that supersede each other.
     package static let depthMax: UInt8 = 16
 
     /// A write, identified independently of its reassertions.
@@ -28,12 +28,12 @@ package struct Reassertion: Hashable, Sendable {
 
     /// The write that the record repeats.
     package let original: Write
-    /// One more than the greatest depth among the overruled records. Ordinary records have depth 0.
+    /// One more than the greatest depth among the stale records. Ordinary records have depth 0.
     package let depth: UInt8
     /// The writes that its author found to be stale.
     package let overruled: [Write]
 
-    /// The caller must keep to `overruledMax`.
+    /// The caller must keep to `staleWritesMax`.
     package init(of original: Write, depth: UInt8, overruling overruled: [Write]) {
         self.original = original
         self.depth = depth

@@ -83,7 +83,6 @@ package struct IdempotentWrite: Hashable, Sendable {
     private let contentType: String
     private let body: [UInt8]
 
-    /// Returns nil if the record has no `RequestInfo`.
     package init?(_ record: Record, _ merge: MergeKind) {
         guard !record.extensions.fields.isEmpty, let request = RequestInfo(record.extensions)
         else { return nil }

@@ -41,7 +41,6 @@ enum FenceTable {
         return true
     }
 
-    /// Returns nil unless the request is fenced.
     static func reason(against request: RequestIdentity, in work: Workspace) -> RequestFence.Reason?
     {
         guard let value = work.idempotencyEntry(request.fenceName)?.receipts.first?.value else {

@@ -4,12 +4,13 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Opens, closes and stores `HistoryGaps` as runs (consecutive commits) of neighbours' logs arrive.
+/// Tracks the parts of neighbours' logs that have not been checked for duplicate increments.
 ///
-/// A neighbour is a server to which this server's clients may fail over. Its *cell* is its record
-/// in a counter, which lists its recent increments. To detect an increment that both servers
-/// applied, this server must see every version of that cell. A relay may skip superseded versions,
-/// which leaves a *gap* in the log until the author resends them.
+/// A client that fails over to a neighbouring server can have one increment counted by both. One of
+/// them must then cancel its copy by adding the opposite amount. Each server lists its recent
+/// increments in its own record of the counter (its *cell*), so detection needs every version of
+/// the neighbour's cell, even superseded ones. The log's author sends those, but a server that
+/// relays the log may not. That leaves a *gap*, which stays stored until the author resends it.
 struct GapTracker {
     private(set) var current: HistoryGaps
     private let isNewOrRestored: Bool
@@ -19,21 +20,23 @@ struct GapTracker {
         self.isNewOrRestored = isNewOrRestored
     }
 
-    /// Opens a gap if a relayed run has moved a neighbour's log past cells that it did not carry.
+    /// Opens a gap if a relayed message has advanced a counter's log, but omitted some records.
     ///
-    /// - Parameter after: The log's frontier before the run.
-    /// - Returns: Whether the author has to send those cells.
+    /// - Parameter after: The log's last sequence number before the message.
+    /// - Returns: Whether the author has to send the omitted records.
     mutating func noteSkippedCells(
         in run: [AdmittedCommit], of received: ReceivedCommits, after: UInt64, work: inout Workspace
     ) -> Bool {
-        // A restored server opens no gap, because it may have cancelled these duplicates before and
-        // forgotten that. Its neighbour still checks every increment that this server applies.
+        // A restored server opens no gap. It may have cancelled these duplicates after its backup
+        // was made, and would cancel them twice. The neighbour still checks for duplicates.
         guard received.sender != .author, !isNewOrRestored,
             run.contains(where: { $0.merge == .counter })
         else { return false }
         let log: LogName = received.message.log
         let through: UInt64 = work.head(log).frontier
-        // Not even the author sends a cell that a later one of the same commit supersedes.
+        // There is a gap unless every new sequence number is accounted for. A relaying `.neighbour`
+        // forwards superseded records too, so its non-empty commits count in full: they omit only
+        // records replaced within the same commit, which even the author does not send.
         let seen: [UInt64] = run.filter { !$0.records.isEmpty }.flatMap {
             received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
         }
@@ -47,7 +50,7 @@ struct GapTracker {
 
     /// Looks for duplicate increments in the commits resent for a gap, without storing the commits.
     ///
-    /// - Returns: Whether the run reached into a gap.
+    /// - Returns: Whether the message covers the start of a gap.
     mutating func backfill(
         from received: ReceivedCommits, records: [[Record]], certificates: [Certificate],
         validator: CommitValidator, author: LocalAuthor, in work: inout Workspace,
@@ -69,7 +72,8 @@ struct GapTracker {
                         at: index, of: received, records: list, certificates: certificates,
                         permit: &permit, in: &work))
             } catch {
-                // The gap stays while a commit waits, and the next anti-entropy round asks again.
+                // If the commit depends on data that has not arrived, keep the gap for the next
+                // anti-entropy round. If no peer could get it accepted, count it as unchecked.
                 guard case .refused(let refusal) = error else { return true }
                 guard refusal.blocksLog else { throw refusal }
                 unverified += list.count

@@ -4,10 +4,13 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// A client's request that a neighbouring server applied, reconstructed from the records of one
-/// commit. It becomes an idempotency entry, so that a retry at this server is not applied again.
+/// Reconstructs a client's request from the commit of a neighbouring server that applied it.
+///
+/// The client may fail over and retry here. This server therefore stores an idempotency entry with
+/// the result (receipt) of each write, and replays it instead of applying the request again.
 struct NeighbourRequest {
-    /// Stands in for the hash of the writes if the records do not show them.
+    /// Replaces the content hash where objects merge by field. The records then contain only the
+    /// changed fields, from which the client's put or patch cannot be reconstructed.
     private static let unknownContent: Digest = .zero
     /// A request of up to this many writes is stored even if only one of its records has arrived.
     private static let smallWriteCount: Int = 32
@@ -18,6 +21,7 @@ struct NeighbourRequest {
     private let writeCount: Int
     private let trace: RequestTrace?
     private let hasFields: Bool
+    /// Both dictionaries are keyed by the write's index in the request.
     private var receipts: [Int: Receipt] = [:]
     private var contentHashes: [Int: Digest] = [:]
 
@@ -32,8 +36,7 @@ struct NeighbourRequest {
             guard let carried = RequestInfo(record.extensions) else { continue }
             let name: String = RequestIdentity.neighbourEntry(carried.id, in: header.scope)
             if work.idempotencyEntry(name) != nil { continue }
-            // Where objects merge by field, the records show only the result of a write. Such a
-            // request can be recognised only by the hash of its content, which `trace` holds.
+            // Without a content hash, only the fingerprint in `attempts` identifies the request.
             let trace: RequestTrace? = traces[carried.id]
             if hasFields, trace == nil { continue }
             requests[
@@ -47,7 +50,7 @@ struct NeighbourRequest {
         }
     }
 
-    /// Whether a stored entry describes the same writes as a part of a client's request.
+    /// Whether a stored entry describes the same writes as `part`, a request's writes to one scope.
     static func matches(
         _ entry: IdempotencyEntry, _ part: RequestPart, fingerprint: RequestFingerprint
     ) -> Bool {

@@ -4,12 +4,15 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Finds the receipts (results of the writes) of a retried request that this server or a neighbour
-/// has already applied. A *part* is a request's writes to one scope. A *cell* is one server's
-/// record of a counter, which sums all of that server's increments but lists only the recent ones.
+/// Finds out whether a retried request was applied before, and returns the original result
+/// (receipt) of each write. A `RequestPart` contains a request's writes to one scope.
 ///
-/// A malicious neighbour can put any idempotency key into its records. They therefore match only a
-/// request with exactly their content, so it cannot fake a success without making the write.
+/// The first attempt may have gone to this server, or to a neighbour from which the client failed
+/// over. Either way it normally leaves an idempotency entry here. Increments are also found in
+/// *cells*: each server's own record of a counter, with its total and its recent increments.
+///
+/// A malicious neighbour could put a client's idempotency key on unrelated records to fake a
+/// success. A neighbour's records therefore count only if their content matches the request too.
 struct ReplayLookup {
     /// A neighbour's record that proves when it applied a request.
     private typealias Attempt = (author: Author, stamp: HybridTime)
@@ -58,6 +61,10 @@ struct ReplayLookup {
     }
 
     /// Turns a refusal into an unknown outcome if records in transit could contradict it.
+    ///
+    /// `.floor` refuses a decrement of a counter that must not go below zero. The counter may only
+    /// seem too low while this server catches up. Any condition may also fail merely because
+    /// another server has applied this very request, and some of its records have arrived.
     func qualify(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace
@@ -103,8 +110,9 @@ struct ReplayLookup {
             && !isRevoked(stored, of: part.scope, in: work)
     }
 
-    /// The receipt for a log entry that this same request wrote. Rebuilding a corrupt database can
-    /// save the entry but lose its receipt. The retry must not then fail because the key exists.
+    /// The receipt for a record that this same request wrote to an append-only namespace.
+    /// Rebuilding a corrupt database can save the record but lose its idempotency entry. The retry
+    /// must not then fail because the key exists.
     func receiptForEntry(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
         guard let identity = part.identity else { return nil }
         let write: Write = part.writes[index]

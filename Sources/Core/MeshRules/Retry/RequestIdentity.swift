@@ -4,15 +4,17 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Identifies a request across retries, by hashes of its idempotency key and of its content. The
-/// static functions build the lookup keys of idempotency entries, which store responses.
+/// Identifies a request across retries, and builds the keys of its idempotency entries. Such an
+/// entry stores the response that is replayed to a retry.
 final class RequestIdentity: Sendable {
+    /// A hash of the client's idempotency key.
     let id: [UInt8]
     let hash: Digest
+    /// A short form of `contentHash`, which the request's records carry.
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
     let fingerprintField: Extensions.Field
-    /// The entry that exists if this server has promised never to apply the request.
+    /// The key of the entry that exists if this server has promised never to apply the request.
     let fenceName: String
 
     init(_ idempotency: (name: String, request: Digest)) {
@@ -23,38 +25,38 @@ final class RequestIdentity: Sendable {
         fenceName = FenceTable.entryName(id, fingerprint)
     }
 
-    /// The entry of a request that this server applied.
+    /// The key for a request that this server applied.
     static func ownEntry(_ id: [UInt8], in scope: Scope) -> String {
         Hex.encode(id) + " " + scope.description
     }
 
-    /// The entry of a request that a neighbour (a server with the same clients) has applied.
+    /// The key for a request that a neighbour (a server with the same clients) has applied.
     static func neighbourEntry(_ id: [UInt8], in scope: Scope) -> String {
         IdempotencyEntry.neighbourPrefix + ownEntry(id, in: scope)
     }
 
-    /// The entry of a request that several servers have applied.
+    /// The key for a request that several servers have applied.
     static func attemptsEntry(_ id: [UInt8], in scope: Scope) -> String {
         IdempotencyEntry.neighbourPrefix + "=" + ownEntry(id, in: scope)
     }
 }
 
 extension IdempotencyEntry {
-    /// Hashes a counter's key for an entry's name, because the entry outlives the key's erasure.
+    /// Hashes a counter's key, because an idempotency entry outlives the erasure of that key.
     package static func nameSuffix(forKey key: [UInt8]) -> String {
         "#" + Hex.encode(Blake2b.hash(key).array.prefix(16))
     }
 }
 
-/// Builds and reads the idempotency entries of single increments. A *cell* is the record in which
-/// one node totals its increments of a counter, by writer generation.
+/// Builds and reads the idempotency entries of single increments.
+///
+/// A *cell* is one node's record of a counter. It has a count and a total for each writer
+/// generation; a node begins a new generation whenever it may have lost writes.
 enum IncrementEntries {
-    /// The entry of an increment that a neighbour's cell has listed.
     static func neighbourEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(id, of: key, in: scope).neighbours
     }
 
-    /// The entry of an increment that this server applied.
     static func ownEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
         names(id, of: key, in: scope).own
     }
@@ -77,9 +79,10 @@ enum IncrementEntries {
         return Blake2b.hash(writer.bytes)
     }
 
-    /// The entry for an increment that the cell at `dot` counts.
+    /// The entry for an increment. It reuses `Receipt`: `dot` identifies the cell that counts the
+    /// increment, and `value` stores `ordinal`.
     ///
-    /// - Parameter count: For a local increment, the number of increments in its generation so far.
+    /// - Parameter ordinal: n for the nth increment of a local generation; nil if that is unknown.
     static func entry(
         _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
     ) -> IdempotencyEntry {
@@ -90,7 +93,7 @@ enum IncrementEntries {
     }
 
     /// Whether a live cell includes an entry's increment. A database rebuild can recover the entry
-    /// but lose the cell. If the entry has no count, any increment of its generation suffices.
+    /// but lose the cell. Without an ordinal, any increment of the entry's generation suffices.
     static func isCounted(_ entry: IdempotencyEntry, among versions: [HeldVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false
@@ -109,7 +112,6 @@ enum IncrementEntries {
         return count
     }
 
-    /// The states of all writer generations in a node's cells.
     static func states(of node: NodeID, among versions: [HeldVersion]) -> [CounterCell.Entry] {
         versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }

@@ -28,6 +28,8 @@ struct RetryCorrector {
     ) {
         let unverified: Int = repair.unverifiedCount(work)
         work.counts.retriesUnverified += unverified
+        // Store the attempts of each duplicated request, to compare later versions with them. These
+        // entries are never replayed to a client, so they have no content hash or receipts.
         for name in repair.attempts.keys.sorted() {
             let trace: RequestTrace? = repair.trace(name, work)
             work.storeEntry(name, IdempotencyEntry(request: .zero, receipts: [], trace: trace))
@@ -74,7 +76,8 @@ struct RetryCorrector {
             return
         }
         // A record also supersedes the key's earlier versions in its own log. Write nothing if that
-        // would remove a concurrent value that the correction is not meant to replace.
+        // would remove a concurrent value by accident. This node's other fields (`part`) may go,
+        // because later corrections write them again.
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
         let generations: ScopeGenerations = writer.generations(of: scope, in: work)
@@ -88,7 +91,7 @@ struct RetryCorrector {
         work.counts.retriesReconciled += correction.overruledCount
     }
 
-    /// Returns the increments that cannot be cancelled yet.
+    /// Cancels duplicates by adding the opposite amounts. Returns those that must await catch-up.
     private func cancel(
         _ duplicates: [DuplicateIncrements.Duplicate], of counter: KeyName, under policy: PolicyID,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps

@@ -3,36 +3,41 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Detects retried requests that two servers have applied, by comparing a neighbour's commit with
-/// this node's idempotency entries before it is merged.
+/// Detects requests that two servers have applied, by examining a neighbour's commit before it is
+/// merged. `RetryRepair` collects the findings.
 ///
-/// A client that fails over may send one request to two servers. Each application is an *attempt*.
-/// Ordinary records carry their request's idempotency key. A counter record is a *cell*, which
-/// holds one node's total and lists its most recent increments. A *claim* is the evidence from such
-/// a list that a node has counted an increment. `RetryRepair` collects the findings.
+/// For example, a client writes at server A, gets no response, and retries at its neighbour B. Both
+/// *attempts* are applied. When A's commit reaches B, its records carry a request ID for which B
+/// already has an idempotency entry.
+///
+/// Counters work differently. Each node overwrites its own record of the counter, its *cell*, which
+/// has the node's total and lists its recent increments. An increment listed by a neighbour is a
+/// duplicate if this node has applied it too.
 struct RetryDetection {
-    /// For each key, the cells of one node that the next cell is compared with.
+    /// For each counter, the latest examined cells of the commit's author.
     typealias LastCells = [RecordKey: [HeldVersion]]
 
     let admitted: AdmittedCommit
     let work: Workspace
-    /// The dot of this node's next record in the scope.
+    /// The author and sequence number of this node's next record in the scope.
     let next: Dot
 
     private var header: CommitHeader { admitted.commit.header }
 
-    /// A trace of each request in the commit, built from its first record and keyed by request ID.
+    /// When and where the commit's author began to apply each request, by request ID.
     var traces: [[UInt8]: RequestTrace] {
         var traces: [[UInt8]: RequestTrace] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
             guard let fingerprint = RequestFingerprint(record.extensions),
                 let request = RequestInfo(record.extensions), traces[request.id] == nil
             else { continue }
+            // A reassertion is a copy of an earlier record, so the request began at the original.
             let first =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
-            // A write whose causal context includes an anchor is later than the request. An attempt
-            // may skip fields, whose later versions then lack `first`, so `next` is an anchor too.
+            // A write counts as later than the request if it has seen one of these dots. Fields
+            // have separate version vectors, so a write to a field that the request left alone
+            // never mentions `firstDot`. `nextLocalDot` puts this node's future writes after it.
             let anchors =
                 switch admitted.merge {
                 case .register: [first]
@@ -75,8 +80,7 @@ struct RetryDetection {
         return unverified
     }
 
-    /// Adds claims to `repair` for the increments that the commit's cells list for the first time,
-    /// and for those that the cells no longer list but this node's own cell does.
+    /// Compares each cell with its previous version, and adds possible duplicates to `repair`.
     ///
     /// - Parameter previous: Cells that were examined but are not stored. Others are looked up.
     /// - Returns: The new increments with their cells' dots, and how many are too old to check.
@@ -93,6 +97,7 @@ struct RetryDetection {
             guard let cell = held.cell else { continue }
             let name = KeyName(scope: header.scope, key: held.record.key)
             let live = work.live(name)
+            // Find the increments that the neighbour lists for the first time.
             let before = previous[name.key] ?? live.filter { $0.dot.author.node == node }
             let cells = before.compactMap(\.cell)
             let known = Set(cells.flatMap(\.entries).flatMap(\.listed))
@@ -100,9 +105,12 @@ struct RetryDetection {
             new += claims.map { (name.key, $0.increment, held.dot) }
             previous[name.key] =
                 before.filter { $0.cell.map { !cell.includes($0) } ?? false } + [held]
+            // A duplicate is possible only if this node has written the counter too.
             let own = live.filter { $0.dot.author.node == next.author.node }
             guard node != next.author.node, !own.isEmpty else { continue }
             if isForgotten(held.record.stamp) { unverified += claims.count }
+            // An increment counts once while both cells list it. If the neighbour has dropped it
+            // from its list and this node has not, it may now count twice.
             let listed = Set(cell.entries.flatMap(\.listed))
             let dropped = cells.filter(cell.includes).flatMap { old in
                 RetryRepair.Claim.all(of: old, by: node) { increment in
@@ -116,6 +124,7 @@ struct RetryDetection {
                 own.contains { $0.cell?.lists(claim.increment) ?? false }
             }
             if isShared || !dropped.isEmpty { repair.counters.insert(name) }
+            // If versions were skipped, some increments appear in no list and cannot be checked.
             let since = before.map(\.record.stamp).max() ?? HybridTime(0)
             let missed = cell.unlistedCount(since: cells)
             if missed > 0, own.contains(where: { $0.record.stamp > since }) {
@@ -125,10 +134,11 @@ struct RetryDetection {
         return (new, unverified)
     }
 
-    /// The duplicate increments that this node may have cancelled before its database was restored,
-    /// according to its own newer cells, which a peer is now sending back.
+    /// The increments that this node may have cancelled as duplicates after its backup was made.
     ///
-    /// Their restored idempotency entries are outdated, and would cause a second cancellation.
+    /// After a restore, peers send back this node's own newer cells. If such a cell has different
+    /// cancellations, any increment that it no longer lists may be among them. The restored
+    /// idempotency entry does not show that, and would cause a second cancellation.
     var settledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
         let node = next.author.node
         guard header.author.node == node else { return [] }

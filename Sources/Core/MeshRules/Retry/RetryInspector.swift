@@ -5,7 +5,7 @@ internal import MeshReplication
 internal import MeshTrust
 
 extension RuleContext {
-    /// Whether this node reconciles retries with another, whose certificates must be loaded.
+    /// Whether clients can fail over between this node and another, whose certificates are loaded.
     func isNeighbour(_ node: NodeID, in work: Workspace) -> Bool {
         guard let own = certificates.first, let other = work.certificates(of: node).first else {
             return false
@@ -16,9 +16,6 @@ extension RuleContext {
 
 /// Stores idempotency entries for the requests in a neighbour's commit, and queues those that were
 /// applied twice for repair. A neighbour is a server to which this server's clients can fail over.
-///
-/// A *cell* is the record in which one server totals its increments of a counter. A *reassertion*
-/// is a record that repeats a write in order to supersede a stale retry.
 struct RetryInspector {
     private let author: LocalAuthor
 
@@ -30,6 +27,8 @@ struct RetryInspector {
         retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
+        // A reassertion is itself a repair: it repeats a write to supersede a stale retry. That can
+        // displace a newer value of this node, so its key is checked too.
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
@@ -52,6 +51,7 @@ struct RetryInspector {
         }
     }
 
+    /// Examines *cells*: one server's records of counters, which list its recent increments.
     private func inspectCells(
         of admitted: AdmittedCommit, next: Dot, in work: inout Workspace, retries: inout RetryRepair
     ) {
@@ -59,6 +59,8 @@ struct RetryInspector {
         var cells: RetryDetection.LastCells = [:]
         let found = RetryDetection(admitted: admitted, work: work, next: next)
             .findIncrements(after: &cells, for: &retries)
+        // After a restore, the commit may be this node's own, and show that it has already undone
+        // some duplicates. Mark those as cancelled, so that they are not undone twice.
         let settled = RetryDetection(admitted: admitted, work: work, next: next).settledIncrements
         for (key, increment, dot) in settled {
             work.storeEntry(

@@ -4,18 +4,22 @@ internal import MeshCore
 internal import MeshReplication
 
 /// Collects the requests that two servers may both have applied after a client failed over, and
-/// loads the data from which `VersionRepair` and `DuplicateIncrements` plan the corrections.
+/// loads the data from which the corrections are planned.
 ///
-/// A *cell* is one node's record of a counter, and lists that node's recent increments. A *family*
-/// is all logs of one node in a scope. `undo` holds the versions that later writes have superseded.
+/// For a value, `VersionRepair` restores newer writes that the duplicate has displaced. For a
+/// counter, `DuplicateIncrements` makes the node with the higher ID cancel its copy. Each node
+/// lists its recent increments in its own record of the counter, called its *cell*.
+///
+/// This type does no I/O. The caller loads what `nextQuery` asks for into the workspace, and
+/// repeats that until it returns nil.
 struct RetryRepair {
-    /// Evidence that a neighbour has counted an increment: its counter cell lists or listed it.
+    /// An increment that another node has counted, according to a version of its cell.
     struct Claim {
         let increment: Increment
         let node: NodeID
+        /// Where that node counts the increment. A cancellation refers to it.
         let witness: Cancellation.Witness
 
-        /// One claim for each increment in a cell that passes a filter.
         static func all(
             of cell: CounterCell, by node: NodeID, where isWanted: (Increment) -> Bool
         ) -> [Claim] {
@@ -27,7 +31,7 @@ struct RetryRepair {
         }
     }
 
-    /// Increments of a neighbour that no received cell lists.
+    /// Increments of a neighbour that cannot be identified, as versions of its cell were skipped.
     struct Gap {
         /// The timestamp of the neighbour's last cell before them.
         let since: HybridTime
@@ -39,12 +43,12 @@ struct RetryRepair {
     /// Superseded versions of one key that are examined, the newest first.
     private static let supersededMax = 256
 
-    /// Newly found attempts, by the name under which they are stored.
+    /// The duplicated requests found in this transaction, by the key of their idempotency entry.
     var attempts: [String: RequestTrace] = [:]
     /// Registers and objects for which a duplicate of a write has arrived.
     var keys: Set<KeyName> = []
     var claims: [KeyName: [Claim]] = [:]
-    /// Counters of which this node may have to cancel an increment.
+    /// The counters that may contain a duplicate increment.
     var counters: Set<KeyName> = []
     var gaps: [Gap] = []
 
@@ -53,21 +57,22 @@ struct RetryRepair {
 
     var isIdle: Bool { keys.isEmpty && claims.isEmpty && counters.isEmpty && gaps.isEmpty }
 
-    /// The next query, given the response to the last; nil when everything is loaded.
     mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> ReadSet? {
         let before = size
         if rounds == 0 {
             reads.idempotency = Set(attempts.keys)
+            // `unverifiedCount` needs the oldest superseded record that this node retains.
             if !gaps.isEmpty { reads.oldest[UndoShare(ownOf: context.node)] = 1 }
         }
         for (name, list) in claims {
             let names = list.map {
                 IncrementEntries.ownEntry($0.increment.id, of: name.key, in: name.scope)
             }
-            // Most claims concern increments that this node never applied, and need no more reads.
+            // This node never applied most of these increments, and those need no more reads.
             if names.contains(where: { work.idempotencyEntry($0) != nil }) { counters.insert(name) }
             reads.idempotency.formUnion(names)
         }
+        // For the keys that the previous query loaded, read what their versions refer to.
         for name in keys where reads.keys.contains(name) { follow(name, work) }
         for name in counters where reads.keys.contains(name) {
             for claim in currentClaims(to: name, work, context.node) {
@@ -76,6 +81,7 @@ struct RetryRepair {
                     IncrementEntries.ownEntry(claim.increment.id, of: name.key, in: name.scope))
             }
         }
+        // Writing a correction needs the key's versions, this node's logs and the policy.
         for name in keys.union(counters) {
             reads.keys.insert(name)
             reads.families.insert(LogFamilyID(scope: name.scope, node: context.node))
@@ -87,7 +93,7 @@ struct RetryRepair {
         return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? reads : nil
     }
 
-    /// A measure of `reads`, which changes whenever something is added to them.
+    /// The counts and range bounds of `reads`, which are compared to detect that it has grown.
     private var size: [UInt64] {
         let sets = [
             reads.keys.count, reads.idempotency.count, reads.families.count,
@@ -98,7 +104,7 @@ struct RetryRepair {
     }
 
     /// Extends the query with the attempts of the request that wrote each loaded version. For a
-    /// write that was applied twice (`isCopy`), it also reads what that write superseded.
+    /// write that was applied twice, it also reads what that write superseded.
     private mutating func follow(_ name: KeyName, _ work: Workspace) {
         for version in versions(of: name, work) {
             let (dot, record) = (version.held.dot, version.held.record)
@@ -142,7 +148,7 @@ struct RetryRepair {
         return all.filter { $0.held.merge == .register || $0.held.merge == .fields }
     }
 
-    /// The claims by nodes with lower IDs to increments that this node's live cells list too.
+    /// The increments listed both by this node and by one with a lower ID, which keeps its copy.
     private func currentClaims(to name: KeyName, _ work: Workspace, _ node: NodeID) -> [Claim] {
         let live = work.live(name).sorted { $0.dot < $1.dot }
         let own = Set(
@@ -188,9 +194,9 @@ struct RetryRepair {
         return stored.receipts.first?.dot?.author.generation
     }
 
-    /// Counts the increments in `gaps` that neither side can check for duplicates. The neighbour
-    /// normally checks them against this node's superseded cells, but once the undo history is 90%
-    /// full, cells older than its oldest row may have been dropped.
+    /// Counts the missed increments that neither side can check for duplicates. The neighbour
+    /// normally checks them against this node's superseded cells. But the space for superseded
+    /// records is limited, and once it is 90% full, older cells may have been evicted.
     func unverifiedCount(_ work: Workspace) -> Int {
         guard let oldest = work.oldest.first, let usage = work.undoUsage[.own] else { return 0 }
         let capacity = UndoClass.own.capacity

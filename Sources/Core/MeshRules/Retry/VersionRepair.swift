@@ -3,12 +3,13 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// A version of a register or field, with what is known about other copies of the same write.
+/// A version of a register or field, with what is known about duplicates of the same write.
 struct TracedVersion {
     let held: HeldVersion
     let isLive: Bool
-    /// Nil unless several servers took the request.
+    /// Nil unless several servers applied the request. Each application is an *attempt*.
     let attempts: RequestTrace?
+    /// Set if the record is a repair that repeats an earlier write.
     let reassertion: Reassertion?
     private let request: [[UInt8]]?
 
@@ -26,9 +27,10 @@ struct TracedVersion {
     /// Whether the same write also exists under another dot (author and sequence number).
     var isCopy: Bool { attempts != nil || reassertion != nil }
 
-    /// Whether another server took the request first.
+    /// Whether another server applied the request first.
     var isLateAttempt: Bool { attempts.map { $0.author != write.dot.author } ?? false }
 
+    /// The client's write: the dot of its original record, and the time of its first attempt.
     var write: Reassertion.Write {
         let own = reassertion?.original ?? .init(dot: held.dot, origin: held.record.stamp)
         return Reassertion.Write(
@@ -42,15 +44,15 @@ struct TracedVersion {
 
 /// Plans the repair of one key after several servers have applied the same retried request.
 ///
-/// A duplicate attempt can overwrite, or conflict with, a value that the client wrote later. The
-/// author of that value then *reasserts* it: it writes the value again with a version vector that
-/// covers the duplicate. See the design in `Documentation/Internals/Retries.md`.
+/// 1. A client sends x = 1 to server A, which stalls.
+/// 2. The client retries at B, and then writes x = 2 there.
+/// 3. A applies x = 1. This *stale* version overwrites x = 2, or becomes its sibling.
+/// 4. B *reasserts* x = 2: it writes it again, with a version vector that covers A's record.
 ///
-/// An *attempt* is one server's application of the request. A write's *origin* is the timestamp of
-/// its earliest attempt. A write that has seen one of a request's *anchor* dots is later than the
-/// request. A record's `part` is its field name, or empty for the whole object.
+/// A server reasserts only its own writes. A record's `part` is its field name, or empty for the
+/// whole object. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
-    /// How long after a delayed attempt the value that it overwrote is restored.
+    /// The time limit of `arrivedLate`. After it, clients may rely on the value that they read.
     static let restoreMilliseconds: UInt64 = 600_000
 
     /// A record to write, and the versions that it is meant to supersede.
@@ -61,11 +63,10 @@ struct VersionRepair {
         let overruledCount: Int
     }
 
-    /// The live versions, and the superseded ones that copies among them have replaced.
+    /// The key's live versions, and those that a duplicated write has superseded.
     let versions: [TracedVersion]
     let generations: ScopeGenerations
     let node: NodeID
-    /// Milliseconds since 1970.
     let wall: UInt64
 
     /// The records to write, in order.
@@ -89,7 +90,8 @@ struct VersionRepair {
             + own.filter { $0.isLive && $0.held.record.part.isEmpty }.flatMap(tombstones)
     }
 
-    /// Whether the client wrote `version` after the write that `copy` duplicates.
+    /// Whether `version` is later than the request behind `duplicate`. It normally is if its author
+    /// had seen any attempt of that request.
     private func outranks(_ version: TracedVersion, _ copy: TracedVersion) -> Bool {
         if version.isSameWrite(as: copy) { return false }
         // Use the original record's version vector (`context`) if that record is still retained,
@@ -101,14 +103,16 @@ struct VersionRepair {
             generations.precedes($0, version.write.dot) || seen.covers($0, generations: generations)
         }
         guard follows else { return false }
-        // A late attempt may have seen writes that its client made afterwards.
+        // If `version` is itself a late attempt, or another repair found it stale, each write may
+        // have seen an attempt of the other. The times of their first attempts then decide.
         let overruled = copy.reassertion?.overruled.first { $0.dot == version.write.dot }
         guard version.isLateAttempt || overruled != nil else { return true }
         let origin = min(version.write.origin, overruled?.origin ?? version.write.origin)
         return (origin, version.write.dot) > (copy.write.origin, copy.write.dot)
     }
 
-    /// Whether `attempt` is a recent late attempt of a request that began before `version`.
+    /// Whether `version` was written between a request's first attempt and this recent `attempt`.
+    /// Timestamps decide here, because the version's author may have known nothing of the request.
     private func isDelayed(_ attempt: TracedVersion, past version: TracedVersion) -> Bool {
         let applied = attempt.held.record.stamp
         return attempt.isLateAttempt && attempt.reassertion == nil && !version.isLateAttempt
@@ -124,6 +128,7 @@ struct VersionRepair {
     private func staleSiblings(of version: TracedVersion) -> [TracedVersion] {
         let record = version.held.record
         return versions.filter { other in
+            // A put without a field name only says that the object exists, so two never conflict.
             let isObjectMarker =
                 other.held.merge == .fields && other.held.record.part.isEmpty
                 && other.held.record.kind == .put && record.kind == .put
@@ -175,6 +180,7 @@ struct VersionRepair {
         of version: TracedVersion, kind: Record.Kind, part: [UInt8], body: [UInt8],
         over stale: [TracedVersion]
     ) -> Correction? {
+        // A reassertion can provoke another. `depth` counts that chain, so that it always ends.
         let depth = stale.compactMap(\.reassertion?.depth).max() ?? 0
         guard depth < Reassertion.depthMax else { return nil }
         let reassertion = Reassertion(

@@ -5,8 +5,9 @@ internal import MeshReplication
 
 /// Turns a request's puts and patches of one JSON object into records, one for each changed field.
 ///
-/// It tracks the object from write to write. A record's `part` is the name of its field. An empty
-/// part refers to the whole object, and a put with it is a *marker* that the object exists.
+/// It tracks the object from write to write. A record's `part` is the name of its field, and the
+/// empty part `[]` means the whole object. A put of the empty part, `RecordContent(.put)`, is the
+/// *object marker*: it supersedes all earlier fields, and lets the object exist without any.
 struct FieldDraft {
     /// The JSON value of each field, by name.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
@@ -14,11 +15,10 @@ struct FieldDraft {
     private var conflicting: Set<[UInt8]> = []
     /// For each part with live versions, the most entries that its next version vector can have.
     private var contextSizes: [[UInt8]: Int] = [:]
-    /// Whether a marker keeps the object in existence even without fields.
     private var hasMarker = false
     /// The object's time to live; nil if the object is permanent.
     private var lifetime: Lifetime?
-    /// Whether any value has a lifetime, even if a concurrent write made the object permanent.
+    /// Can be true although `lifetime` is nil, if a concurrent write made the object permanent.
     private var hasLifetimes = false
 
     init(_ versions: [HeldVersion]) {
@@ -37,7 +37,8 @@ struct FieldDraft {
             hasLifetimes =
                 lifetime != nil
                 || own.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
-            // An object that becomes empty needs a new marker, or the old lifetime would apply.
+            // The stored marker may have an outdated time to live. Ignore it, so that a write that
+            // removes the last field creates a new one.
             if !values.isEmpty { hasMarker = false }
         }
         for version in own {
@@ -58,8 +59,8 @@ struct FieldDraft {
         max(2, values.reduce(1) { $0 + $1.key.count + $1.value.count + 4 })
     }
 
-    /// Returns a write's records. A write that sets or clears the lifetime repeats the unchanged
-    /// fields, so that the whole object survives a concurrent expiry.
+    /// Returns a write's records, with their time to live. If `requested` is nil, a patch keeps the
+    /// current time to live and a put clears it.
     mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime wanted: Lifetime?
     ) throws(WriteRefusal) -> [PartialWrite] {
@@ -74,6 +75,8 @@ struct FieldDraft {
         }
         (lifetime, hasLifetimes, hasMarker) = (next, next != nil, values.isEmpty)
         if keepsLifetime { return writes }
+        // Repeat the unchanged fields with the new time to live, so that the whole object survives
+        // a concurrent expiry. `isAutomatic` makes these copies yield to concurrent writes.
         let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.part))
         for name in unchanged.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let copy = PartialWrite(.put, part: name, body: values[name] ?? [])
@@ -83,8 +86,8 @@ struct FieldDraft {
         return writes
     }
 
-    /// Returns the records of a write. An unchanged field gets none, so that it does not override a
-    /// concurrent change.
+    /// Compares the fields, ignoring the time to live. An unchanged field gets no record, so that
+    /// it does not override a concurrent change.
     private mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
     ) throws(WriteRefusal) -> [PartialWrite] {

@@ -10,8 +10,9 @@ internal import MeshTrust
 /// Each scope has at most one draft (unsigned commit), which all jobs of a transaction share. A
 /// caller reserves capacity, takes the next dot (author and sequence number), and appends a record.
 ///
-/// Each writer generation of the node has its own logs. The first commit of a log lists its
-/// *lineage*: the earlier generations whose records it has seen. `OwnLogs` chooses that list.
+/// A node begins a new writer generation, with new logs, whenever it may have lost writes. A log's
+/// first commit lists earlier generations in `inherits`, its *lineage*. A write implicitly
+/// supersedes the key's earlier versions in its own log and in that lineage.
 struct LogWriter {
     var author: LocalAuthor
     /// The commits that were signed, in the form in which peers receive them.
@@ -40,8 +41,9 @@ struct LogWriter {
 
     // MARK: Generations
 
-    /// Begins a new generation if the initial generation's log or lineage includes a record that
-    /// this node cannot read. New writes would otherwise supersede that record at peers, unseen.
+    /// Begins a new generation if the current log or its lineage has a record that this node cannot
+    /// read. Peers may still have that record, and a new write to its key would supersede it there
+    /// by accident. Does nothing if this transaction has already begun a generation.
     mutating func avoidSupersedingLostRecords(of scope: Scope, in work: inout Workspace) {
         guard author.isInInitialGeneration,
             OwnLogs(of: author.current, in: scope).coversLostRecord(in: work)
@@ -50,7 +52,8 @@ struct LogWriter {
         author.leaveInitialGeneration(in: &work)
     }
 
-    /// Begins a generation without a lineage, for rewriting records of forked or corrupt commits.
+    /// Begins a generation in which to write the records of forked or corrupt commits again. It has
+    /// no lineage, so these copies of old records do not implicitly supersede newer ones.
     mutating func beginRescueGeneration(in work: inout Workspace) {
         signDrafts(in: &work)
         author.beginRescueGeneration(in: &work)
@@ -114,7 +117,8 @@ struct LogWriter {
 
     private func needsLineage(_ scope: Scope, merge: MergeKind, in work: inout Workspace) -> Bool {
         if author.isInRescueGeneration { return false }
-        // In an append-only namespace nothing is superseded, so lineages serve only retention.
+        // In an append-only namespace nothing is superseded. A lineage is then useful only if old
+        // records are purged, because it lets the emptied logs be deleted.
         return merge != .log
             || work.purgeRule(of: scope, root: root, now: wallMilliseconds).isEnabled
     }
@@ -182,6 +186,7 @@ struct LogWriter {
         committed.append(draft.message(of: commit))
     }
 
+    /// Signs a commit that only lists a lineage, so that logs without live records can be deleted.
     private mutating func sign(
         summary header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
     ) {

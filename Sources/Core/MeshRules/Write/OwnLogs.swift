@@ -3,18 +3,18 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Decides what a writer generation may claim to have seen of this node's logs in one scope.
+/// Decides which of this node's earlier logs in a scope a new log continues.
 ///
-/// The node begins a generation, with a new log, whenever it may have lost writes. The log's first
-/// commit can list a *lineage*: a chain of earlier generations. The new generation *inherits* their
-/// records, so its writes supersede them without naming them in a version vector.
+/// The node begins a writer generation, with a new log, whenever it may have lost writes. To keep
+/// version vectors short, the log's first commit lists a *lineage* of earlier generations. If c
+/// inherits `[a: 12, b: 7]`, its writes supersede versions among a's first 12 and b's first 7
+/// records without naming them. That is safe only if this node has seen all those records.
 ///
-/// A *summary* is a commit that only lists a lineage, so that its obsolete logs can be deleted. A
-/// lineage is *open* until it is continued or summarised. See the article `Lineages`.
+/// A lineage has a maximum length. A finished one is recorded in a *summary* commit, so that its
+/// logs can be deleted once they have no live record. See the article `Lineages`.
 struct OwnLogs {
     struct LineageChoice {
         let inherited: [Inheritance]
-        /// The other open lineages, which the generation closes with a summary commit each.
         let toSummarise: [[Inheritance]]
     }
 
@@ -26,12 +26,12 @@ struct OwnLogs {
         self.scope = scope
     }
 
-    /// Chooses what the generation's first commit inherits: the longest open lineage that is not
-    /// full, and of which this node has seen every record.
+    /// Chooses the longest lineage that is stored intact, has room, and is open (neither continued
+    /// nor summarised). Inheriting nothing is always correct, because each write's version vector
+    /// then names what it supersedes.
     ///
-    /// Inheriting nothing is always correct, because each write's version vector then names what it
-    /// supersedes. A generation that brings its lineage to `lengthMax` summarises the other open
-    /// lineages, but never its own.
+    /// A generation that brings its lineage to `lengthMax` also summarises the other open lineages.
+    /// It cannot summarise its own, because its log is still growing.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
         let open: [[Inheritance]] = family(in: work).openLineages(except: author.generation)
         let chosen: [Inheritance] =

@@ -15,7 +15,6 @@ final class RequestPart: Sendable {
     let positions: BatchPositions
     /// The index of this part's first write in the request.
     let start: Int
-    /// The number of writes in all parts of the request.
     let count: Int
     let identity: RequestIdentity?
     let requiredAuthor: Author?

@@ -3,11 +3,13 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Applies a client's request atomically, and stores each write's result (*receipt*) for a retry. A
-/// *part* is the request's writes to one scope. A *neighbour* is a server with the same clients.
+/// Applies a client's request atomically, and stores each write's result (*receipt*) for a retry.
+///
+/// A request has one `RequestPart` for each scope that it writes to. All parts are planned before
+/// any record is appended, so a refusal writes none. If this server or a neighbour (a server with
+/// the same clients) has applied a part before, the original receipts are returned instead.
 struct RequestWriter {
     private enum PartPlan {
-        /// This server or a neighbour has applied the part before.
         case replay([Receipt])
         case write(Workspace.NamedPolicy, WritePlan)
     }
@@ -40,7 +42,7 @@ struct RequestWriter {
         rights = input.rights
     }
 
-    /// Adds what `write` reads.
+    /// Adds the data that must be loaded into the workspace before `write` runs.
     static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
         for part in parts {
             reads.keys.reserveCapacity(reads.keys.count + part.writes.count + 1)
@@ -74,6 +76,7 @@ struct RequestWriter {
         guard let first = parts.first, (1...RuleLimits.batchWrites).contains(first.count) else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
         }
+        // A fence is this server's promise never to apply a request, which makes a refusal final.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
         do throws(WriteRefusal) {
@@ -116,11 +119,14 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let invalid = part.validationError { throw invalid }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
+            // Cache the sum of each counter's unchanging records, to speed up its increments.
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
                 let live: [HeldVersion] = work.live(counter)
                 work.cache.summarize(counter, live: live, writer: writer.author.current.generation)
             }
+            // Rights are the amount that a server may subtract from a counter. `succession` says
+            // who inherits those of former servers, and `spread` who receives newly added ones.
             var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
                 succession: policy.policy.merge == .counter
@@ -132,7 +138,8 @@ struct RequestWriter {
         return plans
     }
 
-    /// Numbers the new entries that ask for it. Saving the result uses up the numbers.
+    /// Gives the next serial number to each new record whose write names a series, as for sales
+    /// receipts. The numbers are used up only when the returned allocator is saved.
     private func assignNumbers(
         to plans: inout [PartPlan], of parts: [RequestPart], in work: Workspace
     ) throws(WriteRefusal) -> SeriesAllocator {
@@ -157,6 +164,8 @@ struct RequestWriter {
         writer.reserve(
             records: plan.recordCount, bytes: plan.fingerprintedByteCount, of: part.scope,
             under: policy.id, in: &work)
+        // Remember when and where this attempt begins. If another server applies the request too,
+        // that tells which writes came after it.
         let trace: RequestTrace? = part.identity.map {
             RequestTrace(
                 fingerprint: $0.fingerprint, origin: writer.author.upcomingStamp,

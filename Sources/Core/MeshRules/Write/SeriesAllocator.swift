@@ -5,23 +5,26 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// Assigns consecutive receipt numbers to one request. Nothing is used up before `save`.
+/// Assigns gapless serial numbers, as for sales receipts, from named sequences called *series*.
+/// `next` changes only this value, and `save` stores the result in the write's transaction.
 ///
-/// Each series has a local metadata entry with its last number, which changes in the write's
-/// transaction and outlives the records. The entry is valid only while it carries the id of a
-/// shared header entry. That id changes whenever the entries may be outdated, and each series then
-/// restarts under a new random name, called its *run*.
+/// Each series keeps its last number in a local metadata entry, which outlives the records. After
+/// the database is restored or copied, that entry may be outdated and would repeat numbers. The
+/// series then restarts at 1 under a new random ID, which is part of every serial number.
+///
+/// To restart all series at once, each entry refers to the ID of one shared *header* entry, and is
+/// valid only while that ID is unchanged.
 package struct SeriesAllocator {
     /// A restore or a rebuild removes this entry, which ends every series.
     package static let headerKey: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
-    /// The stored form of both kinds of entry. In the header, `owner` is `copyID`, which differs
-    /// between a database and a copy of it, and `count` is the number of series. In a series,
-    /// `owner` is the header's `id`, and `count` is the last number issued.
+    /// The stored form of the header and of each series.
     private struct Tally {
+        /// For a series, the header's `id`. For the header, the database's `copyID`.
         let owner: UInt64
         let id: UInt64
+        /// For a series, the last number issued. For the header, the number of series.
         var count: UInt64 = 0
 
         var run: String {
@@ -38,7 +41,9 @@ package struct SeriesAllocator {
     }
 
     private let ticket: Ticket?
+    /// Differs between a database and a copy of it.
     private let copyID: UInt64
+    /// Seeds new IDs. The input's spare generation number serves only as a random value here.
     private let nonce: UInt64
     private var changed: [String: Tally] = [:]
 
@@ -47,7 +52,6 @@ package struct SeriesAllocator {
         (copyID, nonce) = (input.copyID, input.spareGeneration.value)
     }
 
-    /// Adds what `next` reads.
     static func addReads(of series: String, in scope: Scope, to reads: inout ReadSet) {
         reads.metadata.formUnion([headerKey, metadataKey(of: series, in: scope)])
     }
@@ -91,7 +95,6 @@ package struct SeriesAllocator {
         }
     }
 
-    /// The entries that `hasIssued` reads.
     static func metadataKeys(of number: SerialNumber, in scope: Scope) -> [String] {
         let names: [String] = number.series.split(separator: "/").map(String.init)
         return [
@@ -116,7 +119,7 @@ package struct SeriesAllocator {
         "\(headerKey)/\(scope)/\(series)"
     }
 
-    /// An entry that is missing, corrupt or of another owner restarts at zero with a new id.
+    /// An entry that is missing, corrupt or of another parent restarts at zero with a new id.
     private func tally(_ metadataKey: String, owner: UInt64, in work: Workspace) -> Tally {
         if let known = changed[metadataKey] { return known }
         guard let stored = Self.stored(metadataKey, in: work), stored.owner == owner,

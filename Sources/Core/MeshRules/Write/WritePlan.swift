@@ -3,18 +3,16 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The records that a request will append to one scope, worked out before anything changes. For
-/// counters, a *cell* is the record of one server's contribution, and *rights* are the amount that
-/// a server may subtract without asking others.
+/// The records that a request will append to one scope, worked out before anything changes.
 struct WritePlan {
     /// One step for each write.
     var steps: [PlannedWrite] = []
-    /// The receipt numbers, by the index of their step.
+    /// The gapless numbers that writes have asked for, as for invoices, by the index of their step.
     var numbers: [Int: SerialNumber] = [:]
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0
-    /// Which servers take over the rights of absent servers.
+    /// Who inherits former servers' *rights*: the amounts that they could subtract from a counter.
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
     /// The counters that the request subtracts from.
@@ -48,7 +46,7 @@ enum PlannedWrite {
     case record(PartialWrite)
     /// A record for each field that changes, and possibly one for the object as a whole.
     case fields([PartialWrite])
-    /// The next state of this node's cell.
+    /// The next version of this node's *cell*, the record with its subtotal of the counter.
     case increment(KeyedIncrement)
 
     var contents: [PartialWrite] {
@@ -74,7 +72,8 @@ struct PartialWrite {
     let contentType: String
     let body: [UInt8]
     var lifetime: Lifetime?
-    /// See `Extensions.Field.automatic`.
+    /// Whether the record yields to concurrent writes, because no client asked for its content. An
+    /// example is the tombstone of an expired key.
     var isAutomatic: Bool = false
 
     init(
@@ -98,7 +97,7 @@ struct PlannedKey {
     var added: (amount: Int64, count: Int) = (0, 0)
     /// An upper bound of the size of this node's cell.
     var cellBytes: Int = 0
-    /// Nil outside a namespace of fields.
+    /// Nil unless the namespace merges JSON objects field by field.
     var fields: FieldDraft?
 
     /// Nil if nothing is known of the key.

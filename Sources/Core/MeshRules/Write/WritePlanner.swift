@@ -3,16 +3,19 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Checks the conditions and limits of the writes to one scope, without changing anything. A
-/// counter consists of *cells*, the records of each node's contribution. If a decrement must
-/// respect the *floor* of zero, the node needs *rights*: a part of the counter's value that it may
-/// subtract.
+/// Plans a request's writes to one scope (a `RequestPart`), and checks their conditions and limits
+/// without changing anything.
+///
+/// A counter is the sum of *cells*, the records with each node's subtotal. To keep a counter above
+/// its floor of zero, its value is divided into *rights*, and a node subtracts only its own.
 struct WritePlanner {
     private let author: Author
     private let merge: MergeKind
     private let replays: ReplayLookup
     private let counters: CounterLimits
+    /// Who inherits the rights of former servers.
     private let succession: RightsSuccession
+    /// Which servers receive the rights that an addition creates.
     private let spread: RightsSpread
     /// The time from which each write's time to live is measured.
     var now: HybridTime = HybridTime(0)
@@ -120,8 +123,8 @@ struct WritePlanner {
             contextCount: min(entries, Context.entriesMax))
         switch merge {
         case .counter:
-            // Estimate the next cell's size. It merges those of this node's cells that are not
-            // full.
+            // Estimate the next cell's size, with an allowance of 64 bytes. It merges this node's
+            // cells, except those that already have the maximum number of writer generations.
             let absorbed: [HeldVersion] = live.filter { version in
                 let generations: Int =
                     version.cell?.entries.count {
@@ -225,6 +228,7 @@ struct WritePlanner {
         of step: PlannedWrite, for write: Write, key: PlannedKey, hasRequestID: Bool
     ) -> Int {
         func record(body: Int, field: Int = 0, context: Int) -> Int {
+            // Each record in a commit is charged 4 bytes for its length.
             4 + field + (hasRequestID ? RequestInfo.fieldByteCount : 0)
                 + Record.size(
                     key: write.key.utf8.count, contentType: write.contentType.utf8.count,

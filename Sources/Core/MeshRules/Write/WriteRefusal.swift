@@ -5,7 +5,6 @@ package import MeshReplication
 
 /// Why a client's request was refused. A refused request writes no record.
 package enum WriteRefusal: Error, Hashable, Sendable {
-    /// No policy of that namespace is known here.
     case unknownNamespace(String)
     /// The policy does not let this node write there.
     case notGranted(Scope)
@@ -34,7 +33,6 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case outcomeUnknown(UnknownOutcome)
     /// The writer generation that the request requires has ended.
     case generationEnded
-    /// The request exceeds the limit that the message names.
     case limit(String)
     /// The value violates its schema. See `WriteRequest.Part.validationError`.
     case objection(String)
@@ -55,7 +53,6 @@ package struct FloorShortage: Hashable, Sendable {
     package let holders: [CounterRights.Holder]
     /// The rights that later writes of the request lack.
     package var further: [RightsSearch.Need] = []
-    /// The index of the increment in a client's batch.
     package var batchIndex: Int?
 }
 

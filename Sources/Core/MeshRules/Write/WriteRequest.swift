@@ -159,7 +159,6 @@ package struct WriteRequest: Sendable {
 
     package var scope: Scope { first.scope }
 
-    /// The number of writes in all parts.
     package var count: Int { others.reduce(first.writes.count) { $0 + $1.writes.count } }
 
     /// All parts, each with the index of its first write in the request.

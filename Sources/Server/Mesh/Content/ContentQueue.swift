@@ -16,8 +16,9 @@ internal import Synchronization
 /// The serial queue for all work on content (published releases of files), so that hashing and file
 /// I/O delay neither links nor records.
 ///
-/// It passes the node's events to `ContentWorker`, and performs the effects that finish later:
-/// sending messages, writing records and running the probe (a release's health check command).
+/// It passes the node's events to `ContentWorker`, whose `exchange` transfers files between peers.
+/// It also performs the effects that finish later: sending messages, writing records and running
+/// the probe (a release's health check command).
 final class ContentQueue: Sendable {
     struct Dependencies: Sendable {
         let connection: @Sendable (UInt64) -> LinkConnection?
@@ -27,6 +28,7 @@ final class ContentQueue: Sendable {
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
         var served: [String: ServedChannel] = [:]
+        /// A token that is invalidated when `served` changes, so that readers can cache results.
         var servedValidity = Validity()
         var workerEvents = Counters<NodeEvent>()
         var exchangeEvents = Counters<ContentEvent>()
@@ -163,6 +165,7 @@ final class ContentQueue: Sendable {
                 self.perform { $0.submit(.probed(channel: channel, run: run, outcome)) }
             }
         case .report(let statuses): report(statuses)
+        // The key alone encodes the decision to open a rollout's next stage or to halt it.
         case .decide(let decision): writeEmptyRecord(decision.key, in: NamespacePolicy.scope)
         }
     }
@@ -263,7 +266,7 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// The worker takes the reading over on its next tick.
+    /// Stores the reading, which the next tick passes to the worker.
     func setClock(_ reading: ClockReading) { clockReading.withLock { $0 = reading } }
 
     /// Applies a change in the groups that sites belong to.
@@ -300,7 +303,7 @@ final class ContentQueue: Sendable {
     /// - Parameters:
     ///   - sitePeers: the other live servers of this site.
     ///   - gone: the servers that left or were replaced.
-    ///   - owned: the ranges of this server's partition; nil if it sees every site.
+    ///   - owned: the sites that this server's shard of the centre owns; nil if it sees every site.
     func tick(_ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?) {
         if isTickQueued.exchange(true, ordering: .relaxed) { return }
         perform { worker in
@@ -308,7 +311,7 @@ final class ContentQueue: Sendable {
             var fleet: [RolloutMember] = []
             worker.wallClock.reading = self.clockReading.withLock { $0 }
             if worker.rollout.needsFleet(at: worker.time) {
-                // After a failed read the fleet is empty, and no stage opens on this tick.
+                // After a failed read the fleet is empty, so no staged rollout advances this time.
                 let certificates: [Certificate] =
                     self.store.attempt("load the known servers") {
                         try self.store.certificates.latest()

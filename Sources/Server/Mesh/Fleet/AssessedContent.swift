@@ -8,6 +8,9 @@ internal import MeshHealth
 internal import MeshMembership
 
 /// The rollout status of every content channel, with a row for each server that should have it.
+///
+/// `target` is the release that a server reports working towards. `pending` is the newest one that
+/// it may download but does not serve yet, and `intended` is the one that it should serve now.
 package struct AssessedContent: Sendable {
     package let overview: ContentOverview
     /// Whether newer releases can arrive.
@@ -40,6 +43,7 @@ package struct AssessedContent: Sendable {
                     continue
                 }
                 if channel.status != nil, let time = reportedAt[server.id] {
+                    // The age of the server's last report.
                     row.toldSeconds =
                         max(0, Double(overview.wallMilliseconds) - Double(time)) / 1000
                 }
@@ -67,7 +71,7 @@ package struct AssessedContent: Sendable {
         return row
     }
 
-    /// The server's stage, from 1, in the rollout that it works on or has yet to hear of.
+    /// The server's stage, from 1, in the rollout that it reports, or else in the pending one.
     private static func stage(
         of member: RolloutMember, _ channel: ChannelHealth, in report: ChannelReport?
     ) -> Int? {

@@ -12,7 +12,8 @@ internal import MeshStore
 package final class PreparedWrite: Sendable {
     fileprivate let request: WriteRequest
     fileprivate let requirement: Acknowledger.Requirement
-    /// For each write, the index of its receipt; nil if the orders are the same.
+    /// For each write of a batch, the index of its result (receipt). The store returns receipts
+    /// grouped by scope, so this is nil if there is only one scope.
     fileprivate let order: [Int]?
 
     fileprivate init(
@@ -153,7 +154,8 @@ package struct RecordWriter: Sendable {
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
-        // The coordinator makes a refusal final, so that no other attempt of the request applies.
+        // The client may be sent this refusal, so go through the coordinator. Before it refuses a
+        // retry, it makes the site's servers promise not to apply an earlier attempt.
         return try await receipts(of: trial) {
             writes.write(trial, within: write.requirement.wait, reply: $0)
         }.isEmpty
@@ -161,7 +163,9 @@ package struct RecordWriter: Sendable {
 
     /// Throws what `submit` would throw now, and leaves no trace.
     ///
-    /// It bypasses the coordinator, which would transfer counter rights and record a refusal.
+    /// A server may subtract only its own part (rights) of a bounded counter. This call bypasses
+    /// the coordinator, which would fetch more rights from peers and record a refusal. So if the
+    /// counter is high enough but the rights are elsewhere, the outcome is unknown.
     package func dryRun(_ write: PreparedWrite) async throws(MeshError) {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
@@ -201,6 +205,7 @@ package struct RecordWriter: Sendable {
         switch error as? StoreError {
         case .revoked?:
             Task(executorPreference: store.readers) {
+                // A key rotation that has expelled this server also looks like a revocation.
                 let cause: String? = RotationExpulsion.find(in: store)?.description
                 done(MeshError(refusal.code, cause ?? refusal.description))
             }

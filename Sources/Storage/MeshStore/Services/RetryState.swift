@@ -4,6 +4,9 @@ package import MeshReplication
 internal import MeshRules
 
 /// Keeps a request that a client has retried at several servers from taking effect twice.
+///
+/// Servers that share clients (neighbours) check each other's logs for increments that both have
+/// applied. One of them then cancels its duplicate.
 package struct RetryState {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }

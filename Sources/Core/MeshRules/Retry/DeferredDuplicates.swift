@@ -2,9 +2,9 @@
 
 /// Duplicate increments that this node must cancel once its new or restored database has caught up.
 ///
-/// A *claim* shows that a server with the same clients has counted the same retried increment.
-/// Claims are kept in memory, because that server's counter record lists only its recent
-/// increments.
+/// A client that fails over can have one increment counted by two servers. This node notices that
+/// when the other server's counter record lists the increment. Such a record lists only recent
+/// increments, so the evidence could be gone by the end of catch-up, and is kept here in memory.
 package struct DeferredClaims: Sendable {
     private static let countMax: Int = 20_000
 
@@ -12,12 +12,12 @@ package struct DeferredClaims: Sendable {
 
     package init() {}
 
-    /// Whether any claim is in a scope that has caught up, so that its duplicate can be cancelled.
+    /// Whether any of the counters is in a scope that has caught up.
     package func areDue(despite missing: MissingRecords) -> Bool {
         claims.keys.contains { !missing.mayAffect($0.scope) }
     }
 
-    /// - Returns: How many of the new claims were dropped because of `countMax`.
+    /// - Returns: How many of the new increments were dropped because of `countMax`.
     mutating func add(_ new: [RetryRepair.Claim], to counter: KeyName) -> Int {
         guard !new.isEmpty else { return 0 }
         let kept = new.prefix(Self.countMax - claims.values.reduce(0) { $0 + $1.count })
@@ -25,7 +25,7 @@ package struct DeferredClaims: Sendable {
         return new.count - kept.count
     }
 
-    /// Removes the claims that are due, and returns the repair that cancels their duplicates.
+    /// Removes the counters that have caught up, and returns the repair for their duplicates.
     mutating func takeDue(despite missing: MissingRecords) -> RetryRepair {
         var repair = RetryRepair()
         for counter in claims.keys where !missing.mayAffect(counter.scope) {

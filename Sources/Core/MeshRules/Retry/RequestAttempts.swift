@@ -11,9 +11,9 @@ package struct RequestTrace: Hashable, Sendable {
     package let fingerprint: RequestFingerprint
     /// The timestamp of the earliest known attempt.
     package let origin: HybridTime
-    /// Log positions at or just after an attempt. A write whose author had seen any of them is
-    /// later than the request. The first anchor is where the earliest attempt began. Log entries
-    /// and counters need no order, and have no anchors.
+    /// Log positions at or just after the start of each attempt, the earliest attempt first. A
+    /// write whose author had seen any of them is later than the request. The list is empty for
+    /// append-only namespaces and counters, where order does not matter.
     package let anchors: [Dot]
 
     package init(fingerprint: RequestFingerprint, origin: HybridTime, anchors: [Dot]) {
@@ -22,10 +22,9 @@ package struct RequestTrace: Hashable, Sendable {
         self.anchors = anchors
     }
 
-    /// The author of the earliest known attempt.
     var author: Author? { anchors.first?.author }
 
-    /// Combines two traces of one request.
+    /// Combines what two sources know about the same request.
     func merging(_ other: RequestTrace) -> RequestTrace {
         let (earlier, later) = other.origin < origin ? (other, self) : (self, other)
         let all = earlier.anchors + later.anchors.filter { !earlier.anchors.contains($0) }
